@@ -6,6 +6,7 @@ use std::io::{BufWriter, Write};
 use std::path::Path;
 
 use anyhow::{Context, Result};
+use dnc_tests::command::run;
 use dnc_tests::history::{Event, Moment, Operation};
 use serde::Serialize;
 use serde_json::json;
@@ -14,7 +15,6 @@ use crate::figures::Second;
 use crate::page;
 use crate::plan::{Act, Targets};
 use crate::verdict::{Figures, Outcome, Verdict};
-use crate::world::command::run;
 
 /// Everything that is told of a run.
 #[derive(Debug, Serialize)]

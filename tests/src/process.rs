@@ -59,6 +59,8 @@ pub struct Around {
     pub namespace: Option<String>,
     /// Variables, such as a library to be loaded before all others.
     pub variables: Vec<(String, String)>,
+    /// The cores that it is bound to; those of whoever starts it if none is named.
+    pub cores: Vec<usize>,
 }
 
 /// What a process is made of.
@@ -109,6 +111,10 @@ impl Around {
         if let Some(namespace) = &self.namespace {
             words.extend(["ip", "netns", "exec"].map(String::from));
             words.push(namespace.clone());
+        }
+        if !self.cores.is_empty() {
+            let cores: Vec<String> = self.cores.iter().map(usize::to_string).collect();
+            words.extend(["taskset".into(), "--cpu-list".into(), cores.join(",")]);
         }
         // Set behind `ip`, so that nothing but the process itself sees them.
         if !self.variables.is_empty() {

@@ -18,6 +18,7 @@ use std::sync::{Arc, Mutex};
 use anyhow::{Context, Result};
 use dnc_planted::Bug;
 use dnc_tests::cluster::Victim;
+use dnc_tests::command::run;
 use dnc_tests::process::Role;
 use tempfile::TempDir;
 
@@ -26,7 +27,6 @@ pub use self::control::Told;
 use self::small::SmallDisk;
 use self::synced::Synced;
 use crate::world::LaunchWrapper;
-use crate::world::command::run;
 
 /// Nodes read all that they store so often, so that damage is found within a round.
 const SCRUB_INTERVAL_S: &str = "5";

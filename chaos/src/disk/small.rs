@@ -5,8 +5,7 @@ use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
-
-use crate::world::command::run;
+use dnc_tests::command::run;
 
 /// How large it is: room for a node of the workload several times over.
 const SIZE: &str = "512m";

@@ -3,6 +3,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use crate::ours::Kind;
+
 /// What else can be measured.
 #[derive(clap::Subcommand)]
 pub enum Other {
@@ -10,8 +12,27 @@ pub enum Other {
     Growth(GrowthArgs),
     /// The life of the whole national registry on three replicas: lists, changes, restarts, a lost node
     National(NationalArgs),
-    /// What a company's own opt-outs cost, ever more of them: adding, finding, checking, keeping
+    /// What a company's own opt-outs or exemptions cost, ever more of them: adding, finding, checking, keeping
     OptOuts(OptOutsArgs),
+    /// What a second core, node and router bring, each process in a network namespace; needs root
+    Scaling(ScalingArgs),
+}
+
+/// How layouts of a cluster are compared.
+#[derive(clap::Args)]
+pub struct ScalingArgs {
+    /// How many numbers are listed
+    #[arg(long, value_name = "N", default_value_t = 10_000_000)]
+    pub numbers: u64,
+    /// Rounds; figures are their medians
+    #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=101))]
+    pub rounds: u32,
+    /// How long each work is measured in each round, seconds
+    #[arg(long, value_name = "T", default_value_t = 2.0)]
+    pub seconds: f64,
+    /// Markdown file with a section for the table, between the lines `<!-- scaling -->` and `<!-- /scaling -->`
+    #[arg(long, value_name = "FILE")]
+    pub markdown: Option<PathBuf>,
 }
 
 /// What is measured of growth.
@@ -56,13 +77,16 @@ pub struct NationalArgs {
 /// What is measured of opt-outs.
 #[derive(clap::Args)]
 pub struct OptOutsArgs {
-    /// How many opt-outs, ever more in one cluster
-    #[arg(long, value_name = "N", value_delimiter = ',', default_value = "100000,300000,1000000,3000000,10000000")]
+    /// What is entered
+    #[arg(long, value_enum, default_value_t = Kind::OptOuts)]
+    pub kind: Kind,
+    /// How many of them, ever more in one cluster
+    #[arg(long, value_name = "N", value_delimiter = ',', default_value = "10000,100000,1000000,3000000,10000000")]
     pub sizes: Vec<u64>,
     /// File for the plot
     #[arg(long, value_name = "FILE")]
     pub svg: Option<PathBuf>,
-    /// Markdown file with a section for the table, between the lines `<!-- opt-outs -->` and `<!-- /opt-outs -->`
+    /// Markdown file with a section for the table, between the lines `<!-- KIND -->` and `<!-- /KIND -->`
     #[arg(long, value_name = "FILE")]
     pub markdown: Option<PathBuf>,
 }
@@ -92,6 +116,9 @@ pub struct Args {
     /// Measure each work secured too, by turns: TLS on all connections of the cluster, keys for its callers, and Redis with TLS.
     #[arg(long)]
     pub secured: bool,
+    /// Compare with a cluster that holds a million opt-outs too, and with one of three nodes.
+    #[arg(long)]
+    pub variants: bool,
     /// Core of the servers.
     #[arg(long, value_name = "CORE", default_value_t = 1)]
     pub server_core: usize,

@@ -1,6 +1,10 @@
 //! What is asked: numbers drawn before anything is measured, half of them listed, and what is true of each.
 
+use std::collections::HashSet;
+
+use anyhow::Result;
 use dnc_core::generate::{NationalList, Random};
+use dnc_core::number::PhoneNumber;
 use dnc_load::Asked;
 
 /// How many are drawn: asked in turn, and too many for a processor's caches to hold what answers them.
@@ -29,6 +33,13 @@ impl Drawn {
     /// These.
     pub fn of(all: Vec<Asked>) -> Self {
         Self { all, next: 0 }
+    }
+
+    /// So many numbers from all over the country, of which none is asked.
+    pub fn others(&self, count: usize, seed: u64) -> Result<Vec<PhoneNumber>> {
+        let asked: HashSet<u64> = self.all.iter().map(|asked| asked.digits).collect();
+        let list = NationalList::new(seed, (count + asked.len()) as u64)?;
+        Ok(list.shuffled().filter(|number| !asked.contains(&number.to_u64())).take(count).collect())
     }
 
     /// The next number.

@@ -7,7 +7,7 @@
 //! clear and with TLS and keys, by turns.
 //!
 //! Start at [`rounds::run`]; `ours`, `redis` and `postgres` each start a system, load it and ask it; `report` writes down what came out.
-//! [`growth`], [`national`] and [`opt_outs`] measure a cluster alone.
+//! [`growth`], [`national`], [`opt_outs`] and [`scaling`] measure a cluster alone.
 
 mod args;
 mod drawn;
@@ -24,6 +24,7 @@ mod postgres;
 mod redis;
 mod report;
 mod rounds;
+mod scaling;
 mod server;
 mod wire;
 
@@ -43,6 +44,7 @@ fn main() -> ExitCode {
                 Some(Other::Growth(args)) => growth::run(args).await,
                 Some(Other::National(args)) => national::run(args).await,
                 Some(Other::OptOuts(args)) => opt_outs::run(args).await,
+                Some(Other::Scaling(args)) => scaling::run(args).await,
             }
         })
     });

@@ -10,7 +10,7 @@ use crate::args::Args;
 use crate::drawn::Drawn;
 use crate::lists;
 use crate::measure::Rate;
-use crate::ours::{self, Ours};
+use crate::ours::{self, Kind, Ours};
 use crate::pin;
 use crate::postgres::{self, Postgres};
 use crate::redis::{self, Redis};
@@ -29,12 +29,13 @@ pub struct Work {
     /// What it is, for people.
     pub what: &'static str,
     /// How the cluster is asked.
-    ours: ours::How,
+    pub ours: ours::How,
     /// What it is compared with.
     peers: &'static [Peer],
 }
 
 /// What a work is compared with.
+#[derive(Clone, Copy)]
 pub struct Peer {
     /// Its name in the figures.
     pub name: &'static str,
@@ -47,10 +48,12 @@ enum PeerHow {
     Postgres(postgres::How),
     /// A cluster of another build, in the same way.
     Build,
+    /// Another cluster of this build, in the same way: which of [`VARIANTS`].
+    Variant(usize),
 }
 
 /// All of them.
-static WORKS: [Work; 5] = [
+pub static WORKS: [Work; 5] = [
     Work {
         name: "packed_bulk",
         what: "PackedCheck of 1,000",
@@ -87,10 +90,25 @@ static WORKS: [Work; 5] = [
 /// What every work is compared with where there is another build.
 static BUILDS: [Peer; 1] = [Peer { name: "the other build", how: PeerHow::Build }];
 
+/// A cluster that differs in one thing.
+struct Variant {
+    name: &'static str,
+    nodes: Option<usize>,
+    /// Of numbers that are not asked.
+    opt_outs: usize,
+}
+
+/// What every work is compared with besides, if that is asked for.
+static VARIANTS: [Variant; 2] = [
+    Variant { name: "the same with 1,000,000 opt-outs", nodes: None, opt_outs: 1_000_000 },
+    Variant { name: "the same with three nodes", nodes: Some(3), opt_outs: 0 },
+];
+
 /// The systems, as far as they are measured.
 struct Systems {
     ours: Clusters,
     others: Others,
+    variants: Vec<Clusters>,
 }
 
 /// What a cluster is compared with.
@@ -112,14 +130,13 @@ pub async fn run(args: &Args) -> Result<()> {
     ensure!(!works.is_empty(), "--only names no work; there are {}", names());
     pin::to(args.load_core)?;
     let list = NationalList::new(args.seed, args.numbers).context("read --numbers")?;
-    let (mut systems, memory) = start(args, &list).await?;
     let mut drawn = Drawn::new(&list, args.seed);
-    let peers = |work: &Work| if args.against.is_some() { &BUILDS } else { work.peers };
+    let (mut systems, memory) = start(args, &list, &drawn).await?;
     let mut measured: Vec<Measured> =
-        works.iter().map(|work| Measured::new(work.name, work.what, peers(work))).collect();
+        works.iter().map(|work| Measured::new(work.name, work.what, &peers(args, work))).collect();
     for round in 0..args.rounds {
         for (work, measured) in works.iter().zip(&mut measured) {
-            let peers = peers(work);
+            let peers = peers(args, work);
             let each = std::iter::once(None).chain((0..peers.len()).map(Some));
             let wires = Wire::turns(args.secured).iter().copied();
             let mut turns: Vec<(Option<usize>, Wire)> =
@@ -141,23 +158,40 @@ pub async fn run(args: &Args) -> Result<()> {
     report::write(args, &measured, &memory)
 }
 
+/// What a work is compared with in this run.
+fn peers(args: &Args, work: &Work) -> Vec<Peer> {
+    let others = if args.against.is_some() { &BUILDS } else { work.peers };
+    let variants =
+        VARIANTS.iter().enumerate().map(|(at, variant)| Peer { name: variant.name, how: PeerHow::Variant(at) });
+    others.iter().copied().chain(variants.filter(|_| args.variants)).collect()
+}
+
 fn names() -> String {
     WORKS.iter().map(|work| work.name).collect::<Vec<_>>().join(", ")
 }
 
-async fn start(args: &Args, list: &NationalList) -> Result<(Systems, Memory)> {
+async fn start(args: &Args, list: &NationalList, drawn: &Drawn) -> Result<(Systems, Memory)> {
     let folder = tempfile::Builder::new().prefix("dnc-bench-").tempdir()?;
     let file = folder.path().join("list.txt");
     lists::whole(list, &file)?;
     let (ours, bytes) = Clusters::start(args, None, &file).await.context("start the cluster")?;
     let mut memory = Memory { ours: bytes, ..Memory::default() };
     report::say("the cluster is loaded");
+    let mut variants = Vec::new();
+    for variant in VARIANTS.iter().filter(|_| args.variants) {
+        let nodes = variant.nodes.unwrap_or(args.nodes as usize);
+        let (mut clear, _) = loaded(args, &file, Ours::beside(nodes, Wire::Clear, None)).await.context(variant.name)?;
+        clear.resume().await?;
+        clear.add_bulk(Kind::OptOuts, drawn.others(variant.opt_outs, args.seed)?).await.context(variant.name)?;
+        clear.pause()?;
+        variants.push(Clusters { clear, secured: None });
+    }
     if let Some(binary) = &args.against {
         let (other, _) = Clusters::start(args, Some(binary), &file).await.context("start the other build")?;
-        return Ok((Systems { ours, others: Others::Build(Box::new(other)) }, memory));
+        return Ok((Systems { ours, variants, others: Others::Build(Box::new(other)) }, memory));
     }
     if args.alone {
-        return Ok((Systems { ours, others: Others::None }, memory));
+        return Ok((Systems { ours, variants, others: Others::None }, memory));
     }
     let redis = pin::during(args.server_core, args.load_core, Redis::start(args.secured)).await?;
     (memory.redis, memory.redis_small_sets) = redis.load(list).await.context("load Redis")?;
@@ -165,7 +199,7 @@ async fn start(args: &Args, list: &NationalList) -> Result<(Systems, Memory)> {
     let postgres = pin::during(args.server_core, args.load_core, Postgres::start()).await?;
     memory.postgres = postgres.load(list).await.context("load PostgreSQL")?;
     report::say("PostgreSQL is loaded");
-    Ok((Systems { ours, others: Others::Peers(redis, postgres) }, memory))
+    Ok((Systems { ours, variants, others: Others::Peers(redis, postgres) }, memory))
 }
 
 // === impl Systems ===
@@ -189,6 +223,7 @@ impl Systems {
                 pin::awake(postgres.ask(how, drawn, window)).await.map(Some)
             }
             (Others::Build(other), PeerHow::Build) => other.ask(work, wire, drawn, window).await,
+            (_, PeerHow::Variant(at)) => self.variants[at].ask(work, wire, drawn, window).await,
             _ => Ok(None),
         };
         rate.with_context(|| format!("measure {}", peer.name))
@@ -197,6 +232,9 @@ impl Systems {
     async fn end(self) -> Result<()> {
         if let Others::Build(other) = self.others {
             other.end().await?;
+        }
+        for variant in self.variants {
+            variant.end().await?;
         }
         self.ours.end().await
     }

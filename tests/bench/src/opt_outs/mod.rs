@@ -1,4 +1,4 @@
-//! What a company's own opt-outs cost, ever more of them on three replicas: adding, finding, checking and keeping them.
+//! What a company's own opt-outs or exemptions cost, ever more of them on three replicas: adding, finding, checking and keeping them.
 //!
 //! Nothing is bound to a core, as in [`growth`](crate::growth).
 
@@ -10,26 +10,27 @@ use anyhow::{Context, Result, ensure};
 use dnc_core::generate::{NationalList, Random};
 use dnc_core::number::PhoneNumber;
 use dnc_load::Asked;
-use dnc_proto::v1;
 use dnc_tests::cluster::Size;
 
 use crate::args::OptOutsArgs;
 use crate::drawn::Drawn;
-use crate::ours::{How, Ours, REASON};
+use crate::lists;
+use crate::ours::{By, Entries, How, Kind, Ours, timed};
 
 /// Seed of everything.
 const SEED: u64 = 1;
-/// Single opt-outs on an idle cluster.
-const SINGLES: usize = 200;
-/// Opt-outs of the bulk beside which single ones are added.
-const BESIDE: u64 = 50_000;
+/// Single entries on an idle cluster.
+const SINGLES: u64 = 300;
+/// Most entries of the bulk beside which single ones are added.
+const BESIDE: u64 = 200_000;
+/// Between these single ones. Without a pause most of them would be sent while the cluster happens to be quick.
+const PAUSE: Duration = Duration::from_millis(10);
 /// How often a search is repeated.
 const SEARCHES: usize = 9;
 /// How many numbers are drawn for checks.
 const ASKED: usize = 100_000;
-/// Numbers of a packed check: of others, and of those that have opted out. These are read from the store, and of more at a time some would
-/// not be answered in time.
-const BULKS: [usize; 2] = [1_000, 100];
+/// Numbers of a packed check.
+const BULK: usize = 1_000;
 /// How long each kind of check is measured.
 const WINDOW: Duration = Duration::from_secs(3);
 
@@ -48,14 +49,15 @@ pub struct Point {
     bulk_beside_per_second: f64,
     /// A page of 1,000, milliseconds.
     by_prefix_ms: f64,
-    by_reason_ms: f64,
+    by_text_ms: f64,
     export_per_second: f64,
     /// Processor time of a packed check, microseconds: of numbers without an opt-out, and of those with one.
     miss_us: f64,
     hit_us: f64,
     /// From the start of all processes until all of them serve, seconds.
     restart_s: f64,
-    /// Memory and disk of the node that takes most.
+    /// Of the node that takes most: memory at its peak and after the restart, and disk.
+    node_peak: u64,
     node_memory: u64,
     node_disk: u64,
 }
@@ -67,64 +69,67 @@ pub struct Times {
     p99_ms: f64,
 }
 
-/// Numbers that opt out, in an order that looks random, and others.
+/// Numbers that get an entry, in an order that looks random, and others.
 struct Numbers<'l> {
     list: &'l NationalList,
     next: Box<dyn Iterator<Item = PhoneNumber> + 'l>,
-    /// Some of those that have opted out.
-    opted_out: Vec<PhoneNumber>,
+    /// How many have one, and some of them.
+    held: u64,
+    entered: Vec<PhoneNumber>,
 }
 
 /// Measures all points, and reports.
 pub async fn run(args: &OptOutsArgs) -> Result<()> {
     ensure!(args.sizes.is_sorted(), "--sizes go up");
     let most = args.sizes.last().context("--sizes names no size")?;
-    let spare = args.sizes.len() as u64 * 2 * (BESIDE + SINGLES as u64);
-    let list = NationalList::new(SEED, most + spare).context("read --sizes")?;
-    let mut numbers = Numbers { list: &list, next: Box::new(list.shuffled()), opted_out: Vec::new() };
+    let list = NationalList::new(SEED, most + BESIDE).context("read --sizes")?;
+    let mut numbers = Numbers { list: &list, next: Box::new(list.shuffled()), held: 0, entered: Vec::new() };
     let mut ours = Ours::of(Size { meta: 1, nodes: 3, routers: 1 }).await.context("start the cluster")?;
     // CLEAR needs a list that covers the number.
     let folder = tempfile::Builder::new().prefix("dnc-bench-").tempdir()?;
     let file = folder.path().join("list.txt");
-    std::fs::write(&file, "201,5550100\n")?;
+    match args.kind {
+        Kind::OptOuts => std::fs::write(&file, "201,5550100\n")?,
+        // All are listed, so that CLEAR shows that the exemption was found.
+        Kind::Exemptions => lists::whole(&list, &file)?,
+    }
     ours.load(&file).await?;
     let mut points = Vec::new();
-    let mut held = 0;
     for size in &args.sizes {
-        let point = point(&mut ours, &mut numbers, held, *size).await;
-        let point = point.with_context(|| format!("measure {size} opt-outs"))?;
+        let point = point(&mut ours, &mut numbers, args.kind, *size).await;
+        let point = point.with_context(|| format!("measure {size} entries"))?;
         crate::report::say(format_args!("{point:?}"));
         points.push(point);
-        held = *size;
     }
     ours.end()?;
     report::write(args, &points)
 }
 
-/// Adds opt-outs until there are so many, and measures.
-async fn point(ours: &mut Ours, numbers: &mut Numbers<'_>, held: u64, size: u64) -> Result<Point> {
-    let new = numbers.opt_out(size.saturating_sub(held + BESIDE).max(1));
+/// Adds entries until there are so many, and measures.
+async fn point(ours: &mut Ours, numbers: &mut Numbers<'_>, kind: Kind, size: u64) -> Result<Point> {
+    let missing = size.saturating_sub(numbers.held + SINGLES).max(2);
+    let later = BESIDE.min(missing / 2);
+    let new = numbers.enter(missing - later);
     let count = new.len() as f64;
     let before = ours.busy()?;
-    let took = ours.opt_out(new).await?;
+    let took = ours.add_bulk(kind, new).await?;
     let busy = ours.busy()? - before;
     let (bulk_per_second, bulk_us) =
         (count / took.as_secs_f64(), (busy.routers + busy.nodes).as_secs_f64() * 1e6 / count);
 
+    let entries = ours.entries(kind)?;
+    let (by_prefix_ms, by_text_ms) = (search(&entries, By::Prefix).await?, search(&entries, By::Text).await?);
     let mut alone = Vec::new();
-    for number in numbers.opt_out(SINGLES as u64) {
-        alone.push(ours.opt_out_one(number).await?);
+    for number in numbers.enter(SINGLES) {
+        alone.push(timed(entries.add(number)).await?);
     }
-    let bulk = numbers.opt_out(BESIDE);
-    let (beside, took) = beside(ours, numbers, ours.opt_out(bulk)).await?;
+    let bulk = numbers.enter(later);
+    let (beside, took) = beside(&entries, numbers, ours.add_bulk(kind, bulk)).await?;
 
-    let page = v1::SearchSuppressionsRequest { limit: 1_000, ..v1::SearchSuppressionsRequest::default() };
-    let by_prefix = v1::SearchSuppressionsRequest { prefix: "1212".into(), ..page.clone() };
-    let by_reason = v1::SearchSuppressionsRequest { reason: REASON.into(), ..page };
-    let (by_prefix_ms, by_reason_ms) = (search(ours, &by_prefix).await?, search(ours, &by_reason).await?);
-    let export_per_second = size as f64 / ours.export().await?.as_secs_f64();
-    let miss_us = checks(ours, numbers.others(), BULKS[0]).await?;
-    let hit_us = checks(ours, numbers.opted_out(), BULKS[1]).await?;
+    let export_per_second = numbers.held as f64 / timed(entries.export(numbers.held)).await?.as_secs_f64();
+    let miss_us = checks(ours, numbers.others()).await?;
+    let hit_us = checks(ours, numbers.entered(kind)).await?;
+    let node_peak = ours.taken()?.0.peak;
     let restart_s = ours.restart().await?.as_secs_f64();
     let (node, _) = ours.taken()?;
     Ok(Point {
@@ -133,52 +138,48 @@ async fn point(ours: &mut Ours, numbers: &mut Numbers<'_>, held: u64, size: u64)
         bulk_us,
         alone: Times::of(&alone),
         beside: Times::of(&beside),
-        bulk_beside_per_second: BESIDE as f64 / took.as_secs_f64(),
+        bulk_beside_per_second: later as f64 / took.as_secs_f64(),
         by_prefix_ms,
-        by_reason_ms,
+        by_text_ms,
         export_per_second,
         miss_us,
         hit_us,
         restart_s,
+        node_peak,
         node_memory: node.memory,
         node_disk: node.disk,
     })
 }
 
-/// Adds opt-outs one after the other while a bulk comes in; how long each of them took, and the bulk.
+/// Adds entries one after the other while a bulk comes in; how long each of them took, and the bulk.
 async fn beside(
-    ours: &Ours,
+    entries: &Entries,
     numbers: &mut Numbers<'_>,
     bulk: impl Future<Output = Result<Duration>>,
 ) -> Result<(Vec<Duration>, Duration)> {
     let mut bulk = std::pin::pin!(bulk);
     let mut took = Vec::new();
     loop {
-        let number = numbers.opt_out(1)[0];
-        let mut one = std::pin::pin!(ours.opt_out_one(number));
-        tokio::select! {
-            done = &mut bulk => {
-                one.await?;
-                return Ok((took, done?));
-            }
-            one = &mut one => took.push(one?),
+        if let Ok(done) = tokio::time::timeout(PAUSE, &mut bulk).await {
+            return Ok((took, done?));
         }
+        took.push(timed(entries.add(numbers.enter(1)[0])).await?);
     }
 }
 
 /// How long a search takes, milliseconds.
-async fn search(ours: &Ours, request: &v1::SearchSuppressionsRequest) -> Result<f64> {
+async fn search(entries: &Entries, by: By) -> Result<f64> {
     let mut took = Vec::new();
     for _ in 0..SEARCHES {
-        took.push(ours.search(request.clone()).await?);
+        took.push(timed(entries.search(by)).await?);
     }
     Ok(Times::of(&took).p50_ms)
 }
 
 /// Processor time of each of these numbers when they are checked, microseconds.
-async fn checks(ours: &Ours, asked: Vec<Asked>, bulk: usize) -> Result<f64> {
+async fn checks(ours: &Ours, asked: Vec<Asked>) -> Result<f64> {
     let before = ours.busy()?;
-    let rate = ours.ask(How::Packed(bulk), &mut Drawn::of(asked), WINDOW).await?;
+    let rate = ours.ask(How::Packed(BULK), &mut Drawn::of(asked), WINDOW).await?;
     let busy = ours.busy()? - before;
     Ok((busy.routers + busy.nodes).as_secs_f64() * 1e6 / rate.all as f64)
 }
@@ -186,15 +187,16 @@ async fn checks(ours: &Ours, asked: Vec<Asked>, bulk: usize) -> Result<f64> {
 // === impl Numbers ===
 
 impl Numbers<'_> {
-    /// So many that opt out next.
-    fn opt_out(&mut self, count: u64) -> Vec<PhoneNumber> {
+    /// So many that get an entry next.
+    fn enter(&mut self, count: u64) -> Vec<PhoneNumber> {
         let new: Vec<PhoneNumber> = self.next.by_ref().take(usize::try_from(count).expect("a length")).collect();
-        self.opted_out.extend(new.iter().step_by(new.len() / ASKED + 1));
+        self.held += new.len() as u64;
+        self.entered.extend(new.iter().step_by(new.len() / ASKED + 1));
         new
     }
 
-    fn opted_out(&self) -> Vec<Asked> {
-        self.opted_out.iter().map(|number| Asked { digits: number.to_u64(), listed: true }).collect()
+    fn entered(&self, kind: Kind) -> Vec<Asked> {
+        self.entered.iter().map(|number| Asked { digits: number.to_u64(), listed: kind == Kind::OptOuts }).collect()
     }
 
     fn others(&self) -> Vec<Asked> {

@@ -4,35 +4,37 @@ use anyhow::{Context, Result};
 
 use super::{Point, Times};
 use crate::args::OptOutsArgs;
+use crate::ours::Kind;
 use crate::plot::{Line, Panel, picture};
 use crate::report::{circumstances, print, replace, thousands};
 
-/// The section of documents that this writes.
-const SECTION: &str = "opt-outs";
-
 /// Prints the table, and writes the files that were asked for.
 pub fn write(args: &OptOutsArgs, points: &[Point]) -> Result<()> {
-    let section = format!("{}\n\n{}", circumstances(), table(points));
+    let (name, text) = match args.kind {
+        Kind::OptOuts => ("opt-outs", "reason"),
+        Kind::Exemptions => ("exemptions", "source"),
+    };
+    let section = format!("{}\n\n{}", circumstances(), table(name, text, points));
     print(&section);
     if let Some(path) = &args.svg {
         std::fs::write(path, svg(points)).with_context(|| format!("write {}", path.display()))?;
     }
     match &args.markdown {
-        Some(path) => replace(path, SECTION, &section),
+        Some(path) => replace(path, name, &section),
         None => Ok(()),
     }
 }
 
-fn table(points: &[Point]) -> String {
-    let mut text = String::from(
-        "| opt-outs | added in bulk | processor time for one | one alone: median, 99 % | one beside a bulk: median, 99 % | the bulk then | search by prefix, by reason | export | check of another number, of one of them | restart | a node's memory | its disk |\n",
+fn table(name: &str, by: &str, points: &[Point]) -> String {
+    let mut text = format!(
+        "| {name} | added in bulk | processor time for one | one alone: median, 99 % | one beside a bulk: median, 99 % | the bulk then | search by prefix, by {by} | export | check of another number, of one of them | restart | a node's memory: peak, restarted | its disk |\n",
     );
     text.push_str(&"| --- ".repeat(12));
     text.push_str("|\n");
     let ms = |times: Times| format!("{:.1}, {:.1} ms", times.p50_ms, times.p99_ms);
     for point in points {
         text.push_str(&format!(
-            "| {} | {}/s | {:.0} µs | {} | {} | {}/s | {:.0}, {:.0} ms | {}/s | {:.2}, {:.2} µs | {:.1} s | {} MB | {} MB |\n",
+            "| {} | {}/s | {:.0} µs | {} | {} | {}/s | {:.0}, {:.0} ms | {}/s | {:.2}, {:.2} µs | {:.1} s | {}, {} MB | {} MB |\n",
             thousands(point.held as f64),
             thousands(point.bulk_per_second),
             point.bulk_us,
@@ -40,11 +42,12 @@ fn table(points: &[Point]) -> String {
             ms(point.beside),
             thousands(point.bulk_beside_per_second),
             point.by_prefix_ms,
-            point.by_reason_ms,
+            point.by_text_ms,
             thousands(point.export_per_second),
             point.miss_us,
             point.hit_us,
             point.restart_s,
+            point.node_peak / 1_000_000,
             point.node_memory / 1_000_000,
             point.node_disk / 1_000_000,
         ));
@@ -57,17 +60,23 @@ fn svg(points: &[Point]) -> String {
         name,
         at: points.iter().map(|point| (point.held as f64 / 1e6, up(point))).collect(),
     };
-    let panel = |title, lines| Panel { title, across: "million opt-outs", by_factors: true, lines };
+    let panel = |title, lines| Panel { title, across: "million entries", by_factors: true, lines };
     picture(&[
         panel("added in bulk, thousand a second", vec![line("bulk", |point| point.bulk_per_second / 1e3)]),
         panel(
-            "one opt-out, 99 of 100 are faster, ms",
+            "one entry, 99 of 100 are faster, ms",
             vec![line("alone", |point| point.alone.p99_ms), line("beside a bulk", |point| point.beside.p99_ms)],
         ),
         panel(
             "processor time of a check, µs",
-            vec![line("other numbers", |point| point.miss_us), line("opted out", |point| point.hit_us)],
+            vec![line("other numbers", |point| point.miss_us), line("with an entry", |point| point.hit_us)],
         ),
-        panel("memory of a node, MB", vec![line("after a restart", |point| point.node_memory as f64 / 1e6)]),
+        panel(
+            "memory of a node, MB",
+            vec![
+                line("peak", |point| point.node_peak as f64 / 1e6),
+                line("after a restart", |point| point.node_memory as f64 / 1e6),
+            ],
+        ),
     ])
 }

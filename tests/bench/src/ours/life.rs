@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use dnc_client::Client;
+use dnc_load::Caller;
 use dnc_proto::v1;
 use dnc_tests::process::Process;
 use dnc_tests::wait::until;
@@ -133,12 +134,16 @@ impl Ours {
     }
 
     pub(super) fn client(&self) -> Result<Client> {
-        let client = Client::trusting([self.router()], self.admin.ca.as_ref()).context("name the router")?;
-        Ok(match &self.admin.key {
-            Some(key) => client.with_key(key)?,
-            None => client,
-        })
+        client(self.router(0), &self.admin)
     }
+}
+
+pub(super) fn client(router: String, caller: &Caller) -> Result<Client> {
+    let client = Client::trusting([router], caller.ca.as_ref()).context("name the router")?;
+    Ok(match &caller.key {
+        Some(key) => client.with_key(key)?,
+        None => client,
+    })
 }
 
 fn taken(process: &Process) -> Result<Taken> {

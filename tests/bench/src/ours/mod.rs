@@ -1,12 +1,12 @@
 //! A cluster: meta voters, nodes and a router, each its own process.
 
+mod entries;
 mod guard;
 mod life;
-mod opt_outs;
 mod rest;
 
+pub use self::entries::{By, Entries, Kind, timed};
 pub use self::life::Taken;
-pub use self::opt_outs::REASON;
 
 use std::cell::RefCell;
 use std::path::{Path, PathBuf};
@@ -25,7 +25,7 @@ use crate::wire::Wire;
 
 /// Replicas of each number, where there are as many nodes.
 const REPLICAS: usize = 3;
-/// Connections of all works but streams and the idle one.
+/// Connections to a router, of all works but streams and the idle one.
 const CONNECTIONS: usize = 4;
 /// Streams, each on a connection of its own: some four thousand numbers are on their way, as with Redis' fifty clients, a hundred deep.
 const STREAMS: usize = 16;
@@ -58,23 +58,20 @@ pub struct Ours {
     dialer: Caller,
 }
 
-/// Loopback, and how the meta voter founds a cluster of so many nodes.
-struct Small {
+/// How the meta voter founds a cluster of so many nodes.
+struct Small<'p> {
     nodes: usize,
     /// The program, unless it is the usual one.
     binary: Option<PathBuf>,
-    /// Where it is secured.
-    guarded: Option<Guarded>,
+    /// Where its processes live.
+    places: &'p mut dyn Places,
 }
 
 // === impl Places for Small ===
 
-impl Places for Small {
+impl Places for Small<'_> {
     fn place(&mut self, process: Victim, data: &Path) -> Result<Place> {
-        let mut place = match &mut self.guarded {
-            Some(guarded) => guarded.place(process, data)?,
-            None => Loopback.place(process, data)?,
-        };
+        let mut place = self.places.place(process, data)?;
         if process.role == Role::Meta {
             place.around.variables.push(("DNC_INITIAL_NODES".into(), self.nodes.to_string()));
             place.around.variables.push(("DNC_REPLICATION".into(), self.nodes.min(REPLICAS).to_string()));
@@ -97,29 +94,36 @@ impl Ours {
 
     /// Starts one of this size; each number is on all nodes up to three.
     pub async fn of(size: Size) -> Result<Self> {
-        let mut places = Small { nodes: size.nodes, binary: None, guarded: None };
+        let mut places = Small { nodes: size.nodes, binary: None, places: &mut Loopback };
         let cluster = Cluster::start_in(size, &mut places).await?;
         Ok(Self { cluster, admin: Caller::default(), dialer: Caller::default() })
     }
 
     /// Starts one beside another that runs, and perhaps of another build: a meta voter, so many nodes, and a router.
     pub async fn beside(nodes: usize, wire: Wire, binary: Option<&Path>) -> Result<Self> {
-        let guarded = if wire == Wire::Secured { Some(Guarded::new()?) } else { None };
-        let is_guarded = guarded.is_some();
-        let mut places = Small { nodes, binary: binary.map(Path::to_path_buf), guarded };
-        let cluster = Cluster::start_in_beside(Size { meta: 1, nodes, routers: 1 }, &mut places).await?;
-        let mut ours = Self { cluster, admin: Caller::default(), dialer: Caller::default() };
-        if is_guarded {
+        let mut places: Box<dyn Places> = match wire {
+            Wire::Clear => Box::new(Loopback),
+            Wire::Secured => Box::new(Guarded::new()?),
+        };
+        let mut ours = Self::placed(Size { meta: 1, nodes, routers: 1 }, &mut *places, binary).await?;
+        if wire == Wire::Secured {
             ours.admin = guard::admin(&ours.cluster)?;
             ours.dialer = guard::dialer(&ours.admin, &ours.client()?).await.context("make a key")?;
         }
         Ok(ours)
     }
 
-    /// The router, as its callers name it.
-    fn router(&self) -> String {
+    /// The same of any size, in these places.
+    pub async fn placed(size: Size, places: &mut dyn Places, binary: Option<&Path>) -> Result<Self> {
+        let mut places = Small { nodes: size.nodes, binary: binary.map(Path::to_path_buf), places };
+        let cluster = Cluster::start_in_beside(size, &mut places).await?;
+        Ok(Self { cluster, admin: Caller::default(), dialer: Caller::default() })
+    }
+
+    /// A router, as its callers name it.
+    fn router(&self, index: usize) -> String {
         let scheme = if self.admin.ca.is_some() { "https" } else { "http" };
-        format!("{scheme}://{}", self.cluster.routers[0].grpc)
+        format!("{scheme}://{}", self.cluster.routers[index].grpc)
     }
 
     /// Imports a list file that is all there is; how long it took until it was acknowledged.
@@ -135,18 +139,19 @@ impl Ours {
         all.map(|process| Ok(process.memory()?.0)).sum()
     }
 
-    /// Asks as fast as answers come.
+    /// Asks each router as fast as answers come.
     pub async fn ask(&self, how: How, drawn: &mut Drawn, window: Duration) -> Result<Rate> {
+        let routers: Vec<_> = self.cluster.routers.iter().map(|router| router.http).collect();
         let (connections, at_once, way) = match how {
             How::Packed(size) => (CONNECTIONS, BULKS, Way::Packed(size)),
             How::Stream(in_flight) => (STREAMS, 1, Way::Stream(in_flight)),
             How::Unary(at_once) => (CONNECTIONS, at_once, Way::Unary),
             How::Idle => (1, 1, Way::Unary),
-            How::Json(size) => return rest::ask(self.cluster.routers[0].http, &self.dialer, size, drawn, window).await,
+            How::Json(size) => return rest::ask(&routers, &self.dialer, size, drawn, window).await,
         };
         let mut clients = Vec::new();
-        for _ in 0..connections {
-            let client = Client::connect(&self.router(), &self.dialer, way, DEADLINE).await?;
+        for at in 0..connections * routers.len() {
+            let client = Client::connect(&self.router(at % routers.len()), &self.dialer, way, DEADLINE).await?;
             clients.extend(vec![client; at_once]);
         }
         let (drawn, window) = (RefCell::new(drawn), measure::window(window));

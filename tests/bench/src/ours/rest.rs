@@ -15,12 +15,12 @@ use tokio::time::Instant;
 use crate::drawn::Drawn;
 use crate::measure::{self, Rate};
 
-/// Connections, each with a bulk on its way.
+/// Connections to a router, each with a bulk on its way.
 const CONNECTIONS: usize = 8;
 
 /// Many numbers a request, as JSON over HTTP/1.1.
 pub async fn ask(
-    router: SocketAddr,
+    routers: &[SocketAddr],
     caller: &Caller,
     size: usize,
     drawn: &mut Drawn,
@@ -28,7 +28,7 @@ pub async fn ask(
 ) -> Result<Rate> {
     let (drawn, window) = (RefCell::new(drawn), measure::window(window));
     let key = caller.key.as_ref().map(|key| format!("x-api-key: {key}\r\n")).unwrap_or_default();
-    let each = (0..CONNECTIONS).map(|_| {
+    let each = routers.iter().cycle().take(CONNECTIONS * routers.len()).map(|router| {
         let (mut tally, drawn, key) = (Tally::new(window), &drawn, &key);
         async move {
             let stream = dial(&router.to_string(), caller.ca.as_ref(), Protocol::Http).await;
