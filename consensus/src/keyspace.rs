@@ -13,7 +13,7 @@ use std::sync::{Arc, Weak};
 use parking_lot::Mutex;
 use rocksdb::DBRawIterator;
 
-use crate::db::{Db, Family, after_prefix};
+use crate::db::{Db, Family, after_prefix, range_options};
 use crate::error::StoreError;
 use crate::types::GroupId;
 
@@ -91,6 +91,19 @@ impl Keyspace {
     ) -> Result<(), StoreError> {
         let Some((from, to)) = self.range(prefix, start) else { return Ok(()) };
         for_each(&self.space.db, self.space.db.range(Family::Data, &from, &to), f)
+    }
+
+    /// As [`Self::scan`], for a whole table that is read once: it is not kept in the cache.
+    pub fn scan_uncached(
+        &self,
+        prefix: &[u8],
+        f: impl FnMut(&[u8], &[u8]) -> ControlFlow<()>,
+    ) -> Result<(), StoreError> {
+        let Some((from, to)) = self.range(prefix, prefix) else { return Ok(()) };
+        let mut options = range_options(&from, &to);
+        options.fill_cache(false);
+        let db = &self.space.db;
+        for_each(db, db.raw().raw_iterator_cf_opt(db.family(Family::Data), options), f)
     }
 
     /// Where the keys with a prefix begin and end in the database, from the key `start` on; none if there can be none.

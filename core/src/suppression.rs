@@ -49,7 +49,7 @@ pub enum Scope {
 }
 
 /// Who asked for a suppression.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Origin {
     /// The person called.
     Consumer,

@@ -1,14 +1,13 @@
 //! The hot path: what a replica knows of some numbers.
 //!
 //! The caller notes the replica's standing in the log first. Then this reads the overlay, and then
-//! the state: an entry that the standing names is in the overlay, or was applied before the overlay
-//! let go of it, and then the state has it.
+//! the live index: an entry that the standing names is in the overlay, or was applied before the overlay
+//! let go of it, and then the index has it.
 
 use std::collections::HashSet;
 use std::sync::atomic::Ordering;
 
 use dnc_core::bits::Bits;
-use dnc_core::codec;
 use dnc_core::command::Seal;
 use dnc_core::exemption::Exemption;
 use dnc_core::ids::{RegistryId, RequestId, TenantId, VersionId};
@@ -18,12 +17,11 @@ use dnc_core::view::View;
 use dnc_planted::Bug;
 use smallvec::SmallVec;
 
-use super::keys::{self, Standing};
-use super::loaded::Loaded;
+use super::live_index::{LiveIndex, Terms};
 use super::overlay::Pending;
 use super::quotients::Probe;
 use super::versions::{Prepared, Wanted};
-use super::{Shard, ShardError, records, scan};
+use super::{Shard, ShardError};
 
 /// Numbers of which what a list holds is brought from memory at once, while it is seen whether they belong here: a processor has some ten
 /// lines of memory on their way, and whoever asks for more waits.
@@ -73,7 +71,7 @@ pub struct LiveHit {
 pub struct ExemptHit {
     /// Position in the question.
     pub at: usize,
-    /// As much of it as judges: its free texts are empty.
+    /// As much of it as judges: without its texts and the time of its grant.
     pub exemption: Exemption,
 }
 
@@ -133,7 +131,7 @@ impl Shard {
         if !filter.is_empty() {
             for (at, number) in numbers.iter().enumerate() {
                 if filter.may_contain(*number) {
-                    let any = read_standing(loaded, at, *number, &tail, now_ms, &mut found)?;
+                    let any = read_standing(&loaded.index.read(), at, *number, &tail, now_ms, &mut found);
                     hits += 1;
                     false_hits += u64::from(!any);
                 }
@@ -204,30 +202,30 @@ impl Begun<'_> {
 
 /// Reads what stands for a number, but for what the tail has shown or hides; whether anything does.
 fn read_standing(
-    loaded: &Loaded,
+    index: &LiveIndex,
     at: usize,
     number: PhoneNumber,
     tail: &Tail,
     now_ms: u64,
     found: &mut Found,
-) -> Result<bool, ShardError> {
-    let mut any = false;
-    scan(&loaded.state, &keys::standing_of(number), |key, value| {
-        any = true;
-        match Standing::parse(key)? {
-            Standing::Suppression(name) => {
-                if tail.listed.is_empty() || !tail.listed.contains(&(at, name.registry, name.tenant, name.id)) {
-                    found.live.push(LiveHit { at, finding: records::finding(name, value)? });
+) -> bool {
+    let standing = index.of(number);
+    for (name, terms) in &standing {
+        let id = name.id();
+        match **terms {
+            Terms::Suppression { registry, tenant, ref scope, origin } => {
+                if !tail.listed.contains(&(at, registry, tenant, id)) {
+                    let finding = LiveFinding { registry, id, tenant, scope: scope.clone(), origin };
+                    found.live.push(LiveHit { at, finding });
                 }
             }
-            Standing::Exemption(name) => {
-                let exemption: Exemption = codec::open(value)?;
-                if !tail.ended.contains(&(at, name.tenant)) && !exemption.has_expired(now_ms) {
+            Terms::Exemption { tenant, ground, since, expires_ms } => {
+                let exemption = Exemption { id, tenant, ground, since, expires_ms, granted_ms: 0, details: Vec::new() };
+                if !tail.ended.contains(&(at, tenant)) && !exemption.has_expired(now_ms) {
                     found.exemptions.push(ExemptHit { at, exemption });
                 }
             }
         }
-        Ok(())
-    })?;
-    Ok(any)
+    }
+    !standing.is_empty()
 }

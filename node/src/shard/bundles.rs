@@ -9,6 +9,8 @@ use std::vec;
 use dnc_consensus::{Keyspace, ReadView};
 use dnc_core::ids::TenantId;
 use dnc_core::suppression::Suppression;
+use dnc_proto::internal::SuppressionDetails;
+use prost::Message;
 
 use super::keys::{self, BundleId, EntryName, Place};
 use super::records::{hash, said};
@@ -46,6 +48,20 @@ pub struct Bundled<'v> {
     last: u64,
     /// The places of the time that was read last.
     ready: vec::IntoIter<Vec<u8>>,
+}
+
+/// What is stored once for the entries of a bundle. It stays until the last of them leaves, so it has no words that were said of only some:
+/// these would outlast an erasure.
+pub fn common<'s>(
+    first: &Suppression,
+    mut others: impl Iterator<Item = &'s Suppression>,
+) -> Result<Suppression, ShardError> {
+    if others.all(|other| other.details == first.details) {
+        return Ok(first.clone());
+    }
+    let SuppressionDetails { reason, added_by, .. } = said(first)?;
+    let details = SuppressionDetails { reason, added_by, ..SuppressionDetails::default() }.encode_to_vec();
+    Ok(Suppression { details, ..first.clone() })
 }
 
 // === impl Attributes ===

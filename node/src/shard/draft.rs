@@ -11,10 +11,11 @@ use dnc_core::number::PhoneNumber;
 use dnc_core::suppression::{Removal, Suppression};
 
 use super::ShardError;
-use super::bundles::{Attributes, MAX_AT_ONCE, MAX_MEMBERS, Members};
-use super::keys::{self, BundleId, EntryName, ExemptionName};
+use super::bundles::{Attributes, MAX_AT_ONCE, MAX_MEMBERS, Members, common};
+use super::keys::{self, BundleId, EntryName, ExemptionName, Standing};
+use super::live_index::{Change, Terms};
 use super::loaded::Loaded;
-use super::records::{EntryValue, Judging, Kept, Trace, judging_exemption, read};
+use super::records::{EntryValue, Kept, Trace, read};
 
 /// Changes of one command to suppressions and exemptions, on their way into the state.
 pub struct Draft<'d, 't> {
@@ -29,6 +30,8 @@ pub struct Draft<'d, 't> {
     left: BTreeMap<BundleId, Members>,
     /// By how much the suppressions that stand change, by registry and tenant.
     live: BTreeMap<(RegistryId, TenantId), i64>,
+    /// What the live index is told, in this order.
+    changes: Vec<Change>,
     /// Numbers for which something stands from now on.
     standing: Vec<PhoneNumber>,
     /// Numbers for which something was removed or ended.
@@ -47,6 +50,7 @@ impl<'d, 't> Draft<'d, 't> {
             bundles: true,
             left: BTreeMap::new(),
             live: BTreeMap::new(),
+            changes: Vec::new(),
             standing: Vec::new(),
             past: Vec::new(),
         }
@@ -84,6 +88,7 @@ impl<'d, 't> Draft<'d, 't> {
         }
         *self.live.entry((name.registry, name.tenant)).or_default() += 1;
         self.standing.push(name.number);
+        self.changes.push(Change::Insert(name.number, name.id, Terms::of_suppression(name.registry, &suppression)));
         self.listed.push((name, suppression));
     }
 
@@ -92,7 +97,7 @@ impl<'d, 't> Draft<'d, 't> {
         if !self.leave_bundle(name)? {
             Attributes::of(&suppression)?.keys_of(name).into_iter().for_each(|key| self.delete(key));
         }
-        self.delete(name.standing());
+        self.changes.push(Change::Remove(Standing::Suppression(name)));
         self.delete(name.whole(keys::ENTRY));
         if let Some(end) = suppression.expires_ms {
             self.delete(name.due(end));
@@ -175,12 +180,12 @@ impl<'d, 't> Draft<'d, 't> {
             for some in entries.chunks(together) {
                 if let [(name, suppression)] = some {
                     attributes.keys_of(*name).into_iter().for_each(|key| self.put(key, Vec::new()));
-                    self.write_entry(*name, suppression, &codec::encode(&EntryValue::Own(suppression.clone())));
+                    self.put(name.whole(keys::ENTRY), codec::encode(&EntryValue::Own(suppression.clone())));
                 } else {
                     let id = BundleId(self.tx.at().index, part);
                     part += 1;
                     attributes.keys_of_bundle(id).into_iter().for_each(|key| self.put(key, Vec::new()));
-                    self.write_bundle(id, some);
+                    self.write_bundle(id, some)?;
                 }
             }
         }
@@ -188,24 +193,19 @@ impl<'d, 't> Draft<'d, 't> {
     }
 
     /// Writes entries that are in the indexes together.
-    fn write_bundle(&mut self, id: BundleId, entries: &[&(EntryName, Suppression)]) {
-        let common = &entries[0].1;
+    fn write_bundle(&mut self, id: BundleId, entries: &[&(EntryName, Suppression)]) -> Result<(), ShardError> {
+        let common = &common(&entries[0].1, entries[1..].iter().map(|(_, suppression)| suppression))?;
         self.put(id.common(), codec::encode(common));
         self.put(id.members(), Members::new(entries.iter().map(|(name, _)| *name)).0);
         let bundled = codec::encode(&EntryValue::Bundled(id));
         for (name, suppression) in entries {
             if suppression.is_like(common) {
-                self.write_entry(*name, suppression, &bundled);
+                self.put(name.whole(keys::ENTRY), bundled.clone());
             } else {
-                self.write_entry(*name, suppression, &codec::encode(&EntryValue::Indexed(id, suppression.clone())));
+                self.put(name.whole(keys::ENTRY), codec::encode(&EntryValue::Indexed(id, suppression.clone())));
             }
         }
-    }
-
-    fn write_entry(&mut self, name: EntryName, suppression: &Suppression, value: &[u8]) {
-        let judging = Judging { scope: suppression.scope.clone(), origin: suppression.origin };
-        self.put(name.standing(), codec::encode(&judging));
-        self.put(name.whole(keys::ENTRY), value.to_vec());
+        Ok(())
     }
 
     /// Writes the bundles that entries have left, as far as others stay.
@@ -229,7 +229,7 @@ impl<'d, 't> Draft<'d, 't> {
             self.put(name.due(end), Vec::new());
         }
         self.standing.push(name.number);
-        self.put(name.standing(), codec::encode(&judging_exemption(exemption.clone())));
+        self.changes.push(Change::Insert(name.number, name.id, Terms::of_exemption(&exemption)));
         let kept: Kept = (exemption, None);
         self.put(name.whole(), codec::encode(&kept));
     }
@@ -239,7 +239,7 @@ impl<'d, 't> Draft<'d, 't> {
         if let Some(end) = exemption.expires_ms {
             self.delete(name.due(end));
         }
-        self.delete(name.standing());
+        self.changes.push(Change::Remove(Standing::Exemption(name)));
         self.ended(name, exemption, removal);
     }
 
@@ -250,9 +250,9 @@ impl<'d, 't> Draft<'d, 't> {
         self.put(name.whole(), codec::encode(&kept));
     }
 
-    /// Makes the changes visible, as one, behind the filters that are asked first. By how much the suppressions that
-    /// stand have changed.
-    pub fn commit(mut self, loaded: &Loaded) -> Result<i64, MachineError> {
+    /// Makes the changes visible, as one, behind the filters that are asked first.
+    pub fn commit(mut self, loaded: &Loaded) -> Result<(), MachineError> {
+        self.delete_retired()?;
         self.write_listed()?;
         self.write_left()?;
         for ((registry, tenant), by) in &self.live {
@@ -270,7 +270,22 @@ impl<'d, 't> Draft<'d, 't> {
                 None => self.tx.delete(key),
             }
         }
-        loaded.standing.around(&self.standing, || loaded.past.around(&self.past, || self.tx.commit()))?;
-        Ok(self.live.values().sum())
+        let write = || {
+            self.tx.commit()?;
+            let mut index = loaded.index.write();
+            self.changes.into_iter().for_each(|change| index.apply(change));
+            Ok(())
+        };
+        loaded.standing.around(&self.standing, || loaded.past.around(&self.past, write))
+    }
+
+    /// Deletes the copy that release 0.1 kept for checks, with the first change that it would lack. The mark in its place is a malformed key
+    /// to a program that reads that table, which then refuses the state instead of finding no opt-out in it.
+    fn delete_retired(&mut self) -> Result<(), ShardError> {
+        if self.tx.state().get(&[keys::RETIRED])?.is_none() {
+            self.tx.delete_range(&[keys::RETIRED], &[keys::RETIRED + 1]);
+            self.tx.put(&[keys::RETIRED], &[]);
+        }
+        Ok(())
     }
 }

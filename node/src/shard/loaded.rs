@@ -1,22 +1,31 @@
-//! The state of a replica and the filters in front of it. They are published together, so that a
+//! The state of a replica and what is made from it in memory. They are published together, so that a
 //! reader never asks the filters of one state for the records of another.
 
-use std::ops::ControlFlow;
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use dnc_consensus::Keyspace;
 use dnc_core::codec;
+use dnc_core::ids::{RegistryId, TenantId};
 use dnc_core::number::PhoneNumber;
+use dnc_core::suppression::Suppression;
+use parking_lot::RwLock;
 
-use super::bloom::Bloom;
-use super::keys::{self, EntryName, Standing};
-use super::records::Kept;
-use super::{ShardError, scan, scan_from};
+use super::bloom::{Bloom, Growth};
+use super::keys::{self, BundleId, EntryName, ExemptionName, Standing};
+use super::live_index::{Builder, LiveIndex, Terms};
+use super::records::{EntryValue, Kept};
+use super::{ShardError, scan_uncached};
 
-/// A state and its filters.
+/// Entries of the index that a growing filter takes at a time: a write waits for them, and checks wait behind it.
+const GROWTH_STEP: usize = 1_024;
+
+/// A state, its index and its filters.
 pub struct Loaded {
     /// The replicated state. It stays readable while it is held, whatever is loaded later.
     pub state: Keyspace,
+    /// What stands in it. A command changes it in one step, right after the state.
+    pub index: RwLock<LiveIndex>,
     /// Says of nearly every number for which nothing stands that nothing does. Checks ask it.
     pub standing: Bloom,
     /// Says of nearly every number for which nothing was ever removed or ended that nothing was. Additions ask it.
@@ -33,38 +42,57 @@ enum Filter {
 // === impl Loaded ===
 
 impl Loaded {
-    /// Reads a state: its filters, and how many suppressions stand.
-    pub fn read(state: &Keyspace) -> Result<(Loaded, u64), ShardError> {
-        let mut numbers = Vec::new();
-        let mut suppressions = 0;
-        standing(state, |name| {
-            suppressions += u64::from(matches!(name, Standing::Suppression(_)));
-            if numbers.last() != Some(&name.number()) {
-                numbers.push(name.number());
-            }
+    /// Reads a state.
+    pub fn read(state: &Keyspace) -> Result<Loaded, ShardError> {
+        let (mut index, mut past) = (Builder::default(), Vec::new());
+        suppressions(state, &mut index)?;
+        removed(state, |number| past.push(number))?;
+        exemptions(state, |number, (exemption, removal)| match removal {
+            None => index.push(number, exemption.id, Terms::of_exemption(&exemption)),
+            Some(_) => past.push(number),
         })?;
-        let standing = Bloom::new(&numbers);
-        numbers.clear();
-        past(state, |number| numbers.push(number))?;
-        Ok((Loaded { state: state.clone(), standing, past: Bloom::new(&numbers) }, suppressions))
+        let index = index.build();
+        let mut numbers: Vec<_> = index.numbers(None).collect();
+        numbers.dedup();
+        let (standing, past) = (Bloom::new(&numbers), Bloom::new(&past));
+        Ok(Loaded { state: state.clone(), index: RwLock::new(index), standing, past })
     }
 
-    /// Whether this stands for a number. For most numbers that are added nothing does, and then nothing is read.
-    pub fn stands(&self, number: PhoneNumber, key: &[u8]) -> Result<bool, ShardError> {
-        Ok(self.standing.current().may_contain(number) && self.state.get(key)?.is_some())
+    /// Whether this stands.
+    pub fn stands(&self, name: Standing) -> bool {
+        self.standing.current().may_contain(name.number()) && self.index.read().contains(name)
     }
 
-    /// Calls `each` for what stands for a number, as far as its key begins with `prefix`, until it breaks.
-    pub fn standing(
-        &self,
-        number: PhoneNumber,
-        prefix: &[u8],
-        each: impl FnMut(&[u8], &[u8]) -> Result<ControlFlow<()>, ShardError>,
-    ) -> Result<(), ShardError> {
+    /// Whether anything may have been removed or ended for a number; if not, nothing was.
+    pub fn may_have_past(&self, number: PhoneNumber) -> bool {
+        self.past.current().may_contain(number)
+    }
+
+    /// The names of all that stands for a number, in their order.
+    pub fn names(&self, number: PhoneNumber) -> Vec<Standing> {
         if !self.standing.current().may_contain(number) {
-            return Ok(());
+            return Vec::new();
         }
-        scan_from(&self.state, prefix, prefix, each)
+        self.index.read().of(number).into_iter().map(|(name, _)| name).collect()
+    }
+
+    /// Those of a tenant's suppressions, in one registry or in all.
+    pub fn suppressions(&self, number: PhoneNumber, tenant: TenantId, registry: Option<RegistryId>) -> Vec<EntryName> {
+        let is_meant = |name: &EntryName| name.tenant == tenant && registry.is_none_or(|only| only == name.registry);
+        let meant = |name| match name {
+            Standing::Suppression(name) if is_meant(&name) => Some(name),
+            _ => None,
+        };
+        self.names(number).into_iter().filter_map(meant).collect()
+    }
+
+    /// Those of a tenant's exemptions.
+    pub fn exemptions(&self, number: PhoneNumber, tenant: TenantId) -> Vec<ExemptionName> {
+        let meant = |name| match name {
+            Standing::Exemption(name) if name.tenant == tenant => Some(name),
+            _ => None,
+        };
+        self.names(number).into_iter().filter_map(meant).collect()
     }
 
     /// Grows the filters that are nearly full, in the background, by reading what is written. What is being written
@@ -81,11 +109,7 @@ impl Loaded {
         };
         let loaded = Arc::clone(self);
         let spawned = std::thread::Builder::new().name(format!("bloom-{shard}")).spawn(move || {
-            let filled = match filter {
-                Filter::Standing => standing(&loaded.state, |name| growth.insert(name.number())),
-                Filter::Past => past(&loaded.state, |number| growth.insert(number)),
-            };
-            match filled {
+            match loaded.fill(filter, &growth) {
                 Ok(()) => {
                     loaded.filter(filter).grown(growth);
                     // More may have come meanwhile than fits, and nobody else looks until the next write.
@@ -103,6 +127,28 @@ impl Loaded {
         }
     }
 
+    fn fill(&self, filter: Filter, growth: &Growth) -> Result<(), ShardError> {
+        match filter {
+            Filter::Standing => {
+                let mut above = None;
+                loop {
+                    let some: Vec<_> = self.index.read().numbers(above).take(GROWTH_STEP).collect();
+                    let Some(last) = some.last() else { return Ok(()) };
+                    above = Some(*last);
+                    some.into_iter().for_each(|number| growth.insert(number));
+                }
+            }
+            Filter::Past => {
+                removed(&self.state, |number| growth.insert(number))?;
+                exemptions(&self.state, |number, (_, removal)| {
+                    if removal.is_some() {
+                        growth.insert(number);
+                    }
+                })
+            }
+        }
+    }
+
     fn filter(&self, filter: Filter) -> &Bloom {
         match filter {
             Filter::Standing => &self.standing,
@@ -111,24 +157,36 @@ impl Loaded {
     }
 }
 
-/// Calls `each` for all that stands, in the order of numbers.
-fn standing(state: &Keyspace, mut each: impl FnMut(Standing)) -> Result<(), ShardError> {
-    scan(state, &[keys::STANDING], |key, _| {
-        each(Standing::parse(key)?);
+/// Puts the suppressions that stand into an index.
+fn suppressions(state: &Keyspace, index: &mut Builder) -> Result<(), ShardError> {
+    let mut bundles = HashMap::new();
+    scan_uncached(state, &[keys::COMMON], |key, value| {
+        bundles.insert(BundleId::parse_common(key)?, Suppression { details: Vec::new(), ..codec::open(value)? });
+        Ok(())
+    })?;
+    scan_uncached(state, &[keys::ENTRY], |key, value| {
+        let (name, value) = (EntryName::parse_whole(key)?, codec::open(value)?);
+        let suppression = match &value {
+            EntryValue::Own(suppression) | EntryValue::Indexed(_, suppression) => suppression,
+            EntryValue::Bundled(bundle) => bundles.get(bundle).ok_or(ShardError::Index)?,
+        };
+        index.push(name.number, name.id, Terms::of_suppression(name.registry, suppression));
         Ok(())
     })
 }
 
-/// Calls `each` for the number of each suppression that was removed and each exemption that ended.
-fn past(state: &Keyspace, mut each: impl FnMut(PhoneNumber)) -> Result<(), ShardError> {
-    scan(state, &[keys::TRACE], |key, _| {
+/// Calls `each` for the number of each suppression that was removed.
+fn removed(state: &Keyspace, mut each: impl FnMut(PhoneNumber)) -> Result<(), ShardError> {
+    scan_uncached(state, &[keys::TRACE], |key, _| {
         each(EntryName::parse_whole(key)?.number);
         Ok(())
-    })?;
-    scan(state, &[keys::EXEMPTION], |key, value| {
-        if let (_, Some(_)) = codec::open::<Kept>(value)? {
-            each(keys::parse_exemption(key)?);
-        }
+    })
+}
+
+/// Calls `each` for all exemptions, ended ones included.
+fn exemptions(state: &Keyspace, mut each: impl FnMut(PhoneNumber, Kept)) -> Result<(), ShardError> {
+    scan_uncached(state, &[keys::EXEMPTION], |key, value| {
+        each(keys::parse_exemption(key)?, codec::open(value)?);
         Ok(())
     })
 }

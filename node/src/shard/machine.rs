@@ -74,7 +74,7 @@ impl Machine for Shard {
 
 impl Shard {
     fn load_all(&self, state: &Keyspace) -> Result<(), ShardError> {
-        let (loaded, suppressions) = Loaded::read(state)?;
+        let loaded = Loaded::read(state)?;
         let mut requests = Requests::default();
         scan(state, &[keys::REQUEST], |key, value| {
             // What is there is what was remembered, so none is forgotten for it.
@@ -89,7 +89,6 @@ impl Shard {
         }
         self.versions.load(state)?;
         *self.requests.lock() = requests;
-        self.live.store(i64::try_from(suppressions).unwrap_or(i64::MAX), Ordering::Relaxed);
         self.loaded.store(Some(Arc::new(loaded)));
         Ok(())
     }

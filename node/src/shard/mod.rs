@@ -2,7 +2,7 @@
 //! checks get from it.
 //!
 //! [`machine`] takes the log in, and [`apply`] does what its commands say. [`answer`] is the hot
-//! path: it reads the overlay of what is in the log but not applied, the records behind their bloom
+//! path: it reads the overlay of what is in the log but not applied, the live index behind its bloom
 //! filter, and the resident blocks. The order of these reads is what the read rule rests on; do not
 //! change it without reading docs/adr/0002. [`query`] answers everything else. [`keys`] says how
 //! it all is stored. Nothing here sends anything, reads a clock (but to bound its own work) or knows
@@ -15,6 +15,7 @@ mod bundles;
 mod draft;
 mod keys;
 mod limits;
+mod live_index;
 mod loaded;
 mod machine;
 mod overlay;
@@ -33,7 +34,7 @@ mod versions;
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, AtomicU64};
+use std::sync::atomic::AtomicU64;
 
 use arc_swap::ArcSwapOption;
 use dnc_consensus::Keyspace;
@@ -105,7 +106,7 @@ pub struct Shard {
     id: ShardId,
     /// How many shards there are: what belongs here depends on it.
     shards: u32,
-    /// The replicated state and the filter in front of it, once loaded.
+    /// The replicated state and what is held of it in memory, once loaded.
     loaded: ArcSwapOption<Loaded>,
     /// What is in the log and not applied yet.
     overlay: Overlay,
@@ -115,8 +116,6 @@ pub struct Shard {
     requests: Mutex<Requests>,
     /// Newest catalog revision that a barrier in the log names, applied or not.
     barrier: AtomicU64,
-    /// Suppressions that stand, for status.
-    live: AtomicI64,
     /// What the filter was good for.
     filtered: Filtered,
 }
@@ -145,7 +144,6 @@ impl Shard {
             versions: Versions::default(),
             requests: Mutex::new(Requests::default()),
             barrier: AtomicU64::new(0),
-            live: AtomicI64::new(0),
             filtered: Filtered::default(),
         })
     }
@@ -173,6 +171,15 @@ fn scan(
     mut each: impl FnMut(&[u8], &[u8]) -> Result<(), ShardError>,
 ) -> Result<(), ShardError> {
     scan_from(state, prefix, prefix, |key, value| each(key, value).map(ControlFlow::Continue))
+}
+
+/// The same for a whole table that is read once, and is not to fill the store's cache.
+fn scan_uncached(
+    state: &Keyspace,
+    prefix: &[u8],
+    mut each: impl FnMut(&[u8], &[u8]) -> Result<(), ShardError>,
+) -> Result<(), ShardError> {
+    caught(|each| state.scan_uncached(prefix, each), |key, value| each(key, value).map(ControlFlow::Continue))
 }
 
 /// Calls `each` for the keys with a prefix from `start` on, until it breaks, the end, or the first error.

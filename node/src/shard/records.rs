@@ -5,26 +5,14 @@ use std::collections::BTreeSet;
 use dnc_consensus::{Keyspace, StoreError};
 use dnc_core::codec::{self, Stored};
 use dnc_core::exemption::Exemption;
-use dnc_core::suppression::{Origin, Removal, Scope, Suppression};
-use dnc_core::verdict::LiveFinding;
+use dnc_core::suppression::{Removal, Suppression};
 use dnc_proto::internal::{ExemptionDetails, SuppressionDetails};
 use prost::Message;
 use serde::{Deserialize, Serialize, Serializer};
 
 use super::ShardError;
-use super::keys::{self, BundleId, EntryName, ExemptionName};
+use super::keys::{self, BundleId, EntryName, ExemptionName, Standing};
 use super::loaded::Loaded;
-
-/// As much of a suppression as judges a check, without what its key says.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Judging {
-    pub scope: Scope,
-    pub origin: Origin,
-}
-
-impl Stored for Judging {
-    type Codec3 = Judging;
-}
 
 /// A suppression that stands, as its table has it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,11 +76,6 @@ pub fn hash(text: &str) -> u128 {
     xxhash_rust::xxh3::xxh3_128(text.as_bytes())
 }
 
-/// As much of an exemption as judges: without what people said of it.
-pub fn judging_exemption(exemption: Exemption) -> Exemption {
-    Exemption { details: Vec::new(), ..exemption }
-}
-
 /// A suppression that stands, by its key and value in their table. `get` reads the same state.
 pub fn entry(
     key: &[u8],
@@ -129,30 +112,21 @@ pub fn fates_of(loaded: &Loaded, names: &[EntryName]) -> Result<Vec<Fate>, Shard
     let traces: Vec<_> = known.iter().map(|name| name.whole(keys::TRACE)).collect();
     let found = loaded.state.have(&traces)?;
     let removed: BTreeSet<_> = known.into_iter().zip(found).filter_map(|(name, found)| found.then_some(name)).collect();
-    let fate = |name: &EntryName| {
-        Ok(match loaded.stands(name.number, &name.standing())? {
-            true => Fate::Stands,
-            false if removed.contains(name) => Fate::Removed,
-            false => Fate::Unknown,
-        })
+    let fate = |name: &EntryName| match loaded.stands(Standing::Suppression(*name)) {
+        true => Fate::Stands,
+        false if removed.contains(name) => Fate::Removed,
+        false => Fate::Unknown,
     };
-    names.iter().map(fate).collect()
+    Ok(names.iter().map(fate).collect())
 }
 
 /// What became of an exemption.
 pub fn fate_of_exemption(loaded: &Loaded, name: ExemptionName) -> Result<Fate, ShardError> {
-    if loaded.stands(name.number, &name.standing())? {
+    if loaded.stands(Standing::Exemption(name)) {
         return Ok(Fate::Stands);
     }
-    let ended = loaded.past.current().may_contain(name.number) && loaded.state.get(&name.whole())?.is_some();
+    let ended = loaded.may_have_past(name.number) && loaded.state.get(&name.whole())?.is_some();
     Ok(if ended { Fate::Removed } else { Fate::Unknown })
-}
-
-/// What a check needs of a stored suppression.
-pub fn finding(name: EntryName, value: &[u8]) -> Result<LiveFinding, ShardError> {
-    let Judging { scope, origin } = codec::open(value)?;
-    let EntryName { number: _, registry, tenant, id } = name;
-    Ok(LiveFinding { registry, id, tenant, scope, origin })
 }
 
 /// Reads a value.
@@ -165,6 +139,7 @@ mod tests {
     use dnc_core::codec::codec3;
     use dnc_core::ids::{RegistryId, RequestId, TenantId};
     use dnc_core::number::PhoneNumber;
+    use dnc_core::suppression::{Origin, Scope};
 
     use super::*;
 

@@ -51,7 +51,7 @@ pub fn page(state: &Keyspace, search: &Search, deadline: Instant) -> Result<Shar
     let start = walk.start(&search.by, search.after.as_deref())?;
     let (mut looked, mut bytes) = (0, 0);
     let view = state.read_view();
-    walk.places(&view, &start, |place| {
+    walk.places(&view, &start, |place, value| {
         looked += 1;
         if looked % MAX_LOOKED == 0 {
             if !entries.is_empty() {
@@ -71,7 +71,7 @@ pub fn page(state: &Keyspace, search: &Search, deadline: Instant) -> Result<Shar
             return Ok(ControlFlow::Break(()));
         }
         let name = EntryName { number, registry, tenant: search.tenant, id };
-        if let Some((suppression, removal, size)) = whole(&view, name, walk.table)?
+        if let Some((suppression, removal, size)) = whole(&view, name, walk.table, value)?
             && walk.same.holds(&suppression)?
         {
             bytes += size;
@@ -82,14 +82,15 @@ pub fn page(state: &Keyspace, search: &Search, deadline: Instant) -> Result<Shar
     Ok(ShardAnswer::Entries { entries, more })
 }
 
-/// A suppression, how it was removed if it was, and how many bytes that takes.
+/// A suppression, how it was removed if it was, and how many bytes that takes. Its value is looked up unless it is at hand.
 fn whole(
     view: &ReadView<'_>,
     name: EntryName,
     table: u8,
+    value: Option<&[u8]>,
 ) -> Result<Option<(Suppression, Option<Removal>, usize)>, ShardError> {
     let key = name.whole(table);
-    let Some(bytes) = view.get(&key)? else {
+    let Some(bytes) = value.map_or_else(|| view.get(&key), |value| Ok(Some(value.to_vec())))? else {
         return Ok(None);
     };
     if table == keys::ENTRY {
@@ -145,15 +146,15 @@ impl Walk<'_> {
         Ok(next.max(self.first.clone()))
     }
 
-    /// Calls `each` for the places from this one on, in their order, until it breaks.
+    /// Calls `each` for the places from this one on, in their order, until it breaks; with the value, where the table itself is walked.
     fn places(
         &self,
         view: &ReadView<'_>,
         start: &[u8],
-        mut each: impl FnMut(&[u8]) -> Result<ControlFlow<()>, ShardError>,
+        mut each: impl FnMut(&[u8], Option<&[u8]>) -> Result<ControlFlow<()>, ShardError>,
     ) -> Result<(), ShardError> {
-        let mut each = |place: &[u8]| match place.get(..self.last.len()) {
-            Some(begin) if begin <= self.last.as_slice() => each(place),
+        let mut each = |place: &[u8], value: Option<&[u8]>| match place.get(..self.last.len()) {
+            Some(begin) if begin <= self.last.as_slice() => each(place, value),
             _ => Ok(ControlFlow::Break(())),
         };
         let mut bundled = self.bundles.as_ref().map(|(prefix, last)| Bundled::new(view, prefix, start, *last));
@@ -161,16 +162,16 @@ impl Walk<'_> {
         let from = [self.prefix.as_slice(), start].concat();
         caught(
             |each| view.scan_from(&self.prefix, &from, each),
-            |key, _| {
+            |key, value| {
                 let place = &key[self.prefix.len()..];
                 while flow.is_continue()
                     && let Some(before) =
                         bundled.as_mut().map_or(Ok(None), |bundled| bundled.next_before(Some(place)))?
                 {
-                    flow = each(&before)?;
+                    flow = each(&before, None)?;
                 }
                 if flow.is_continue() {
-                    flow = each(place)?;
+                    flow = each(place, (key[0] == self.table).then_some(value))?;
                 }
                 Ok(flow)
             },
@@ -178,7 +179,7 @@ impl Walk<'_> {
         while flow.is_continue()
             && let Some(place) = bundled.as_mut().map_or(Ok(None), |bundled| bundled.next_before(None))?
         {
-            flow = each(&place)?;
+            flow = each(&place, None)?;
         }
         Ok(())
     }

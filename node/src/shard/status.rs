@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use super::apply::unsettled;
 use super::bloom::Fill;
 use super::keys::{self, Standing};
-use super::{Shard, ShardError, scan, scan_from, tables};
+use super::{Shard, ShardError, scan_from, scan_uncached, tables};
 
 /// How much a replica holds.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -29,14 +29,14 @@ pub struct Size {
     pub filter_false_hits: u64,
 }
 
-/// What was read so that it is in memory.
+/// What the live index holds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Warmed {
     /// Suppressions.
     pub suppressions: u64,
     /// Exemptions.
     pub exemptions: u64,
-    /// Bytes of these records.
+    /// Bytes of their entries.
     pub bytes: u64,
 }
 
@@ -47,7 +47,7 @@ impl Shard {
     pub fn size(&self) -> Size {
         let (resident_blocks, resident_bytes, resident_numbers) = self.versions.size();
         Size {
-            suppressions: u64::try_from(self.live.load(Ordering::Relaxed)).unwrap_or(0),
+            suppressions: self.warm().map_or(0, |held| held.suppressions),
             resident_blocks,
             resident_bytes,
             resident_numbers,
@@ -73,26 +73,21 @@ impl Shard {
         Ok(due)
     }
 
-    /// Reads all records that checks read, so that the store holds them in memory as far as it has
-    /// room. Resident versions are there already. Blocks.
+    /// What is in memory for checks besides resident versions: all that they read, from the replica's start on.
     pub fn warm(&self) -> Result<Warmed, ShardError> {
-        let mut warmed = Warmed::default();
-        scan(&self.loaded()?.state, &[keys::STANDING], |key, value| {
-            match Standing::parse(key)? {
-                Standing::Suppression(_) => warmed.suppressions += 1,
-                Standing::Exemption(_) => warmed.exemptions += 1,
-            }
-            warmed.bytes += (key.len() + value.len()) as u64;
-            Ok(())
-        })?;
-        Ok(warmed)
+        let loaded = self.loaded()?;
+        let index = loaded.index.read();
+        Ok(Warmed { suppressions: index.suppressions(), exemptions: index.exemptions(), bytes: index.bytes() })
     }
 
     /// Checksum over everything that the log decides: equal on replicas that applied the same entries, also where one applied
     /// them with an earlier release. Blocks.
     pub fn checksum(&self) -> Result<u64, ShardError> {
         let mut sum = 0u64;
-        scan(&self.loaded()?.state, b"", |key, value| {
+        scan_uncached(&self.loaded()?.state, b"", |key, value| {
+            if key.first() == Some(&keys::RETIRED) {
+                return Ok(());
+            }
             let mut hash = xxhash_rust::xxh3::Xxh3::new();
             hash.update(&(key.len() as u64).to_le_bytes());
             hash.update(key);

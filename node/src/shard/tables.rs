@@ -7,7 +7,6 @@ use dnc_consensus::{Keyspace, ReadView};
 use dnc_core::block::BlockId;
 use dnc_core::codec::{self, Stored};
 use dnc_core::counts::Counts;
-use dnc_core::exemption::Exemption;
 use dnc_core::ids::VersionId;
 use dnc_core::query::{MAX_PAGE, ShardAnswer};
 use dnc_core::record::{Record, Table};
@@ -15,7 +14,7 @@ use dnc_core::suppression::Suppression;
 use serde::Serialize;
 
 use super::keys::EntryName;
-use super::records::{EntryValue, Judging, Kept, Trace, entry};
+use super::records::{EntryValue, Kept, Trace, entry};
 use super::requests::Answered;
 use super::versions::Mark;
 use super::{Each, Resident, ShardError, caught, keys};
@@ -81,10 +80,6 @@ pub fn as_written_today<'v>(key: &[u8], value: &'v [u8]) -> Result<Cow<'v, [u8]>
         Ok(Cow::Owned(codec::encode(&codec::open::<T>(value)?)))
     }
     match key.first() {
-        Some(&keys::STANDING) => match keys::Standing::parse(key)? {
-            keys::Standing::Suppression(_) => again::<Judging>(value),
-            keys::Standing::Exemption(_) => again::<Exemption>(value),
-        },
         Some(&keys::ENTRY) => again::<EntryValue>(value),
         Some(&keys::TRACE) => again::<Trace>(value),
         Some(&keys::EXEMPTION) => again::<Kept>(value),

@@ -1,5 +1,7 @@
 //! What was said of a person goes, and what ended when stays.
 
+use std::ops::ControlFlow;
+
 use dnc_core::command::{Addition, ShardCommand, ShardRefusal, ShardReply};
 use dnc_core::erasure::Erased;
 use dnc_core::exemption::{Exemption, Ground};
@@ -159,5 +161,35 @@ async fn who_revokes_an_erased_exemption_ends_what_its_file_says_later() {
     let erased = Erased { ended_exemptions: 1, past: 2, standing_exemptions: 1, ..Erased::default() };
     assert_eq!(lone.write(erase(false)).await, ShardReply::Erased(erased), "one that stands keeps its proof");
     assert_eq!(lone.write(revoke(1, 5, &[2])).await, ShardReply::Revoked { removed: 1 });
+    lone.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nothing_that_was_said_of_a_person_stays_with_the_others_of_their_file() {
+    let folder = tempfile::tempdir().expect("folder");
+    let lone = Lone::start(folder.path()).await;
+    let name = |i: u64| format!("person {i}");
+    let row = |i: u64| {
+        let said = SuppressionDetails { reason: "asked".into(), consumer_name: name(i), ..Default::default() };
+        let suppression = Suppression { id: RequestId(i.into()), details: said.encode_to_vec(), ..suppression(1) };
+        Addition { suppression, ..addition(i, 0) }
+    };
+    let mut rows = [1, 2, 3];
+    rows.sort_by_key(|i| number(*i));
+    lone.write(ShardCommand::SuppressMany { request: RequestId(9), additions: rows.map(row).into() }).await;
+    let is_stored = |text: &str| {
+        let mut found = false;
+        let look = |_: &[u8], value: &[u8]| {
+            found |= String::from_utf8_lossy(value).contains(text);
+            ControlFlow::Continue(())
+        };
+        lone.group.keyspace().scan(b"", look).expect("reads");
+        found
+    };
+    for i in rows {
+        assert!(is_stored(&name(i)));
+        lone.write(ShardCommand::Erase { number: number(i), tenant: TENANT, dry_run: false }).await;
+        assert!(!is_stored(&name(i)), "{}", name(i));
+    }
     lone.stop().await;
 }

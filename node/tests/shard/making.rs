@@ -91,7 +91,7 @@ pub fn grant(i: u64, exemption: Exemption) -> ShardCommand {
 
 /// As much of an exemption as a check is answered.
 pub fn bare(exemption: &Exemption) -> Exemption {
-    Exemption { details: Vec::new(), ..exemption.clone() }
+    Exemption { details: Vec::new(), granted_ms: 0, ..exemption.clone() }
 }
 
 pub fn revoke(i: u64, request: u128, exemptions: &[u128]) -> ShardCommand {

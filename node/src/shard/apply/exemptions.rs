@@ -1,7 +1,6 @@
 //! Exemptions: granted and revoked.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::ops::ControlFlow;
+use std::collections::BTreeSet;
 
 use dnc_consensus::Transition;
 use dnc_core::codec;
@@ -16,7 +15,7 @@ use super::opt_outs::{bar, begin_settled, refuse_ended};
 use super::suppressions::{Room, take_one};
 use super::{Done, Rules, Stop, repeated};
 use crate::shard::draft::Draft;
-use crate::shard::keys::{self, ExemptionName, Standing};
+use crate::shard::keys::{self, ExemptionName};
 use crate::shard::limits::{self, MAX_ENTRIES};
 use crate::shard::loaded::Loaded;
 use crate::shard::records::{Fate, Kept, fate_of_exemption, read, source_of};
@@ -50,7 +49,7 @@ impl Shard {
         if rules == Rules::Today && !force {
             refuse_ended(&loaded, number, &exemption, &all_of(&loaded, (number, tenant))?)?;
         }
-        take_one(&mut BTreeMap::new(), (), &loaded, number, &keys::exempted(number, tenant), MAX_ENTRIES)?;
+        take_one(&mut loaded.exemptions(number, tenant).len(), MAX_ENTRIES)?;
         Room::default().take_standing(&loaded, number)?;
         let mut draft = Draft::new(tx);
         if rules == Rules::Today {
@@ -129,11 +128,11 @@ pub(super) fn end(
 
 /// All exemptions of a tenant for a number, ended ones included.
 pub(super) fn all_of(loaded: &Loaded, (number, tenant): Owned) -> Result<Vec<Kept>, ShardError> {
-    let mut all = Vec::new();
-    // Nearly all numbers of a new file have none, and then nothing is read.
-    if ![&loaded.standing, &loaded.past].iter().any(|filter| filter.current().may_contain(number)) {
-        return Ok(all);
+    // Look-ups by name pass over the files that lack them; a walk begins in all files.
+    if !loaded.may_have_past(number) {
+        return Ok(standing(loaded, (number, tenant))?.into_iter().map(|(_, exemption)| (exemption, None)).collect());
     }
+    let mut all = Vec::new();
     scan(&loaded.state, &keys::exemptions(tenant, number), |_, value| {
         all.push(codec::open(value)?);
         Ok(())
@@ -146,16 +145,9 @@ pub(super) fn standing(
     loaded: &Loaded,
     (number, tenant): Owned,
 ) -> Result<Vec<(ExemptionName, Exemption)>, ShardError> {
-    let mut names = Vec::new();
-    loaded.standing(number, &keys::exempted(number, tenant), |key, _| {
-        if let Standing::Exemption(name) = Standing::parse(key)? {
-            names.push(name);
-        }
-        Ok(ControlFlow::Continue(()))
-    })?;
     let whole = |name: ExemptionName| {
         let (exemption, _): Kept = read(&loaded.state, &name.whole())?.ok_or(ShardError::Index)?;
         Ok((name, exemption))
     };
-    names.into_iter().map(whole).collect()
+    loaded.exemptions(number, tenant).into_iter().map(whole).collect()
 }

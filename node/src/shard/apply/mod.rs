@@ -16,8 +16,6 @@ mod restore;
 mod suppressions;
 mod sweep;
 
-use std::sync::atomic::Ordering;
-
 use dnc_consensus::{MachineError, Transition};
 use dnc_core::command::{MAX_RUN_BYTES, ShardCommand, ShardRefusal, ShardReply};
 use dnc_core::number::PhoneNumber;
@@ -118,7 +116,7 @@ impl Shard {
     /// Makes the changes of a command to suppressions and exemptions visible.
     fn commit(&self, draft: Draft<'_, '_>) -> Result<(), Stop> {
         let loaded = self.loaded()?;
-        self.live.fetch_add(draft.commit(&loaded)?, Ordering::Relaxed);
+        draft.commit(&loaded)?;
         loaded.grow(self.id.0);
         Ok(())
     }

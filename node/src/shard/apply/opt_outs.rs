@@ -23,7 +23,7 @@ use super::exemptions::standing;
 use crate::shard::draft::Draft;
 use crate::shard::keys::{self, EntryName, ExemptionName};
 use crate::shard::loaded::Loaded;
-use crate::shard::records::{Kept, Trace, entry, said};
+use crate::shard::records::{Kept, Trace, read_entry, said};
 use crate::shard::{Shard, ShardError, scan, scan_from};
 
 /// Why an exemption ended that an opt-out ended.
@@ -66,9 +66,12 @@ impl Ending {
 }
 
 /// How many exemptions an opt-out ended when it was listed.
-pub(super) fn ended_by(state: &Keyspace, opt_out: EntryName) -> Result<u64, ShardError> {
+pub(super) fn ended_by(loaded: &Loaded, opt_out: EntryName) -> Result<u64, ShardError> {
+    if !loaded.may_have_past(opt_out.number) {
+        return Ok(0);
+    }
     let mut ended = 0;
-    scan(state, &keys::exemptions(opt_out.tenant, opt_out.number), |_, value| {
+    scan(&loaded.state, &keys::exemptions(opt_out.tenant, opt_out.number), |_, value| {
         let (_, removal): Kept = codec::open(value)?;
         ended += u64::from(removal.is_some_and(|removal| removal.request == Some(opt_out.id)));
         Ok(())
@@ -154,11 +157,10 @@ fn opt_outs(loaded: &Loaded, number: PhoneNumber, tenant: TenantId) -> Result<Ve
             opt_outs.push(one);
         }
     };
-    loaded.standing(number, &keys::whole_of(keys::ENTRY, tenant, number), |key, value| {
-        note(entry(key, value, |key| loaded.state.get(key))?.1);
-        Ok(ControlFlow::Continue(()))
-    })?;
-    if loaded.past.current().may_contain(number) {
+    for name in loaded.suppressions(number, tenant, None) {
+        note(read_entry(&loaded.state, name)?.ok_or(ShardError::Index)?);
+    }
+    if loaded.may_have_past(number) {
         scan(&loaded.state, &keys::whole_of(keys::TRACE, tenant, number), |_, value| {
             let (removed, _): Trace = codec::open(value)?;
             note(removed);

@@ -1,9 +1,8 @@
 //! Suppressions: one, many, removed, verified.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::ControlFlow;
 
-use dnc_consensus::{Keyspace, Transition};
+use dnc_consensus::Transition;
 use dnc_core::command::{Addition, MAX_BATCH, ShardRefusal, ShardReply};
 use dnc_core::ids::{RegistryId, RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
@@ -12,12 +11,12 @@ use dnc_core::suppression::{Removal, Suppression};
 use super::opt_outs::{Ending, ended_by};
 use super::{Done, Rules, Stop, repeated};
 use crate::shard::draft::Draft;
-use crate::shard::keys::{self, EntryName, Standing};
+use crate::shard::keys::EntryName;
 use crate::shard::limits::{self, MAX_ENTRIES, MAX_STANDING};
 use crate::shard::loaded::Loaded;
 use crate::shard::records::{Fate, fate_of, fates_of, read_entry};
 use crate::shard::requests::{Answered, Kind, Outcome, Subject};
-use crate::shard::{Shard, ShardError, scan};
+use crate::shard::{Shard, ShardError};
 
 /// Whose suppressions, of which number, in which registry.
 type Owned = (PhoneNumber, RegistryId, TenantId);
@@ -31,7 +30,7 @@ impl Shard {
         let loaded = self.loaded()?;
         match fate_of(&loaded, name)? {
             Fate::Stands => {
-                let exemptions_ended = ended_by(tx.state(), name)?;
+                let exemptions_ended = ended_by(&loaded, name)?;
                 return Ok(ShardReply::Suppressed { id: request, exemptions_ended });
             }
             // Acknowledging it again would say that it stands.
@@ -75,7 +74,7 @@ impl Shard {
                 repeated(self.requests.lock().look(name.id, own))?;
             }
             match fate {
-                Fate::Stands => ended_before.push((name.id, ended_by(tx.state(), name)?)),
+                Fate::Stands => ended_before.push((name.id, ended_by(&loaded, name)?)),
                 Fate::Removed => return Err(ShardRefusal::Ended.into()),
                 // Entries of a request that was carried out leave a trace, so it was another one.
                 Fate::Unknown if before.is_some() => return Err(ShardRefusal::RequestReused.into()),
@@ -113,7 +112,7 @@ impl Shard {
             return Ok(outcome.reply(request));
         }
         let named: BTreeSet<RequestId> = named.iter().copied().collect();
-        let mut standing = standing(tx.state(), owned)?;
+        let mut standing = standing(&*self.loaded()?, owned)?;
         standing.retain(|(name, _)| named.contains(&name.id));
         let outcome = Outcome::Released(standing.len() as u64);
         let mut draft = Draft::new(tx);
@@ -131,7 +130,7 @@ impl Shard {
         if let Some(outcome) = repeated(self.requests.lock().look(request, subject))? {
             return Ok(outcome.reply(request));
         }
-        let standing = standing(tx.state(), owned)?;
+        let standing = standing(&*self.loaded()?, owned)?;
         let outcome = Outcome::Verified(standing.len() as u64);
         let mut draft = Draft::new(tx);
         for (name, suppression) in standing {
@@ -189,37 +188,19 @@ impl Room {
     /// Takes room for a suppression, or refuses it.
     fn take(&mut self, loaded: &Loaded, name: EntryName) -> Result<(), Stop> {
         let owned = (name.number, name.registry, name.tenant);
-        let prefix = keys::standing_in(name.number, name.registry, name.tenant);
-        take_one(&mut self.in_registry, owned, loaded, name.number, &prefix, MAX_ENTRIES)?;
+        let stored = || loaded.suppressions(name.number, name.tenant, Some(name.registry)).len();
+        take_one(self.in_registry.entry(owned).or_insert_with(stored), MAX_ENTRIES)?;
         self.take_standing(loaded, name.number)
     }
 
     /// Takes room for anything that stands for a number, or refuses it.
     pub(super) fn take_standing(&mut self, loaded: &Loaded, number: PhoneNumber) -> Result<(), Stop> {
-        take_one(&mut self.of_number, number, loaded, number, &keys::standing_of(number), MAX_STANDING)
+        take_one(self.of_number.entry(number).or_insert_with(|| loaded.names(number).len()), MAX_STANDING)
     }
 }
 
-/// Counts one more under a key, where so many stand for a number already.
-pub(super) fn take_one<K: Ord>(
-    taken: &mut BTreeMap<K, usize>,
-    key: K,
-    loaded: &Loaded,
-    number: PhoneNumber,
-    prefix: &[u8],
-    limit: usize,
-) -> Result<(), Stop> {
-    let so_far = match taken.entry(key) {
-        std::collections::btree_map::Entry::Occupied(known) => known.into_mut(),
-        std::collections::btree_map::Entry::Vacant(new) => {
-            let mut stored = 0;
-            loaded.standing(number, prefix, |_, _| {
-                stored += 1;
-                Ok(if stored < limit { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
-            })?;
-            new.insert(stored)
-        }
-    };
+/// Counts one more, unless the limit is reached.
+pub(super) fn take_one(so_far: &mut usize, limit: usize) -> Result<(), Stop> {
     if *so_far >= limit {
         let limit = u32::try_from(limit).expect("a small constant");
         return Err(ShardRefusal::TooManyEntries(limit).into());
@@ -229,17 +210,10 @@ pub(super) fn take_one<K: Ord>(
 }
 
 /// The suppressions that stand for a number in a registry: at most [`MAX_ENTRIES`].
-fn standing(state: &Keyspace, (number, registry, tenant): Owned) -> Result<Vec<(EntryName, Suppression)>, ShardError> {
-    let mut names = Vec::new();
-    scan(state, &keys::standing_in(number, registry, tenant), |key, _| {
-        if let Standing::Suppression(name) = Standing::parse(key)? {
-            names.push(name);
-        }
-        Ok(())
-    })?;
+fn standing(loaded: &Loaded, (number, registry, tenant): Owned) -> Result<Vec<(EntryName, Suppression)>, ShardError> {
     let whole = |name: EntryName| {
-        let suppression = read_entry(state, name)?.ok_or(ShardError::Index)?;
+        let suppression = read_entry(&loaded.state, name)?.ok_or(ShardError::Index)?;
         Ok((name, suppression))
     };
-    names.into_iter().map(whole).collect()
+    loaded.suppressions(number, tenant, Some(registry)).into_iter().map(whole).collect()
 }

@@ -3,8 +3,6 @@
 //!
 //! | key | value |
 //! | --- | --- |
-//! | `n` number `s` registry tenant id | a suppression that stands: as much of it as judges |
-//! | `n` number `x` tenant id | an exemption that stands: as much of it as judges |
 //! | `e` tenant number registry id | a suppression that stands, whole, or its bundle |
 //! | `t` tenant number registry id | a suppression that was removed, whole, and how |
 //! | `g` tenant number id | an exemption, whole, and how it ended if it did |
@@ -29,9 +27,10 @@
 //! | `q` log index | a request applied there, and its reply |
 //! | `r` | newest barrier revision |
 //! | `y` | the first exemption of which it is not known whether an opt-out ended it; empty if there is none |
+//! | `n` | empty: the keys behind it, where release 0.1 kept a copy of `e` and `g` for checks, are deleted |
 //!
-//! An entry is in its indexes by keys of its own, or in a bundle. Checks read `n` alone, one short range for a number, so that what
-//! they need fits in memory. The rest of an index's key behind its tenant (and
+//! An entry is in its indexes by keys of its own, or in a bundle. Checks read none of this, but the live index, which is
+//! made from `e` and `g` when a replica starts. The rest of an index's key behind its tenant (and
 //! hash) is the *place* of an entry: the same on all shards, and unique, since it ends with number, registry and id.
 
 mod bulk;
@@ -49,8 +48,8 @@ pub use self::bulk::{
 use self::bytes::{Key, Reader};
 use super::ShardError;
 
-/// What stands for a number.
-pub const STANDING: u8 = b'n';
+/// What release 0.1 kept for checks. Nothing reads it.
+pub const RETIRED: u8 = b'n';
 /// Suppressions that stand.
 pub const ENTRY: u8 = b'e';
 /// Suppressions that were removed.
@@ -111,11 +110,11 @@ pub struct ExemptionName {
 }
 
 /// Names a bundle: the log entry that made it, and which of its bundles it is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct BundleId(pub u64, pub u32);
 
 /// Names something that stands for a number.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Standing {
     Suppression(EntryName),
     Exemption(ExemptionName),
@@ -134,12 +133,6 @@ pub struct Place {
 // === impl EntryName ===
 
 impl EntryName {
-    /// The key under which checks find it.
-    pub fn standing(&self) -> Vec<u8> {
-        let key = Key(standing_in(self.number, self.registry, self.tenant));
-        key.u128(self.id.0).0
-    }
-
     /// Its key in a table of whole suppressions.
     pub fn whole(&self, table: u8) -> Vec<u8> {
         let mut key = index(table, self.tenant, None);
@@ -189,6 +182,14 @@ impl BundleId {
         Key::of(COMMON).u64(self.0).u32(self.1).0
     }
 
+    /// Reads the key of what they have in common.
+    pub fn parse_common(key: &[u8]) -> Result<BundleId, ShardError> {
+        let mut reader = Reader::new(key, 1);
+        let id = BundleId(reader.u64()?, reader.u32()?);
+        reader.end()?;
+        Ok(id)
+    }
+
     /// Its key in an index.
     pub fn indexed(self, table: u8, tenant: TenantId, hash: Option<u128>, ms: u64) -> Vec<u8> {
         Key(bundles(table, tenant, hash)).u64(ms).u64(self.0).u32(self.1).0
@@ -206,11 +207,6 @@ impl BundleId {
 // === impl ExemptionName ===
 
 impl ExemptionName {
-    /// The key under which checks find it.
-    pub fn standing(&self) -> Vec<u8> {
-        Key(exempted(self.number, self.tenant)).u128(self.id.0).0
-    }
-
     /// Its key in the table of whole exemptions.
     pub fn whole(&self) -> Vec<u8> {
         Key(exemptions(self.tenant, self.number)).u128(self.id.0).0
@@ -225,15 +221,18 @@ impl ExemptionName {
 // === impl Standing ===
 
 impl Standing {
-    /// Reads a key of what stands for numbers.
-    pub fn parse(key: &[u8]) -> Result<Standing, ShardError> {
-        Reader::new(key, 1).standing()
-    }
-
     /// Reads a key of what ends by itself: when, and what.
     pub fn parse_due(key: &[u8]) -> Result<(u64, Standing), ShardError> {
         let mut reader = Reader::new(key, 1);
         Ok((reader.u64()?, reader.standing()?))
+    }
+
+    /// Its id.
+    pub fn id(&self) -> RequestId {
+        match self {
+            Standing::Suppression(name) => name.id,
+            Standing::Exemption(name) => name.id,
+        }
     }
 
     /// The number for which it stands.
@@ -289,21 +288,6 @@ pub fn whole_of(table: u8, tenant: TenantId, number: PhoneNumber) -> Vec<u8> {
 /// The number of a key in the table of whole exemptions.
 pub fn parse_exemption(key: &[u8]) -> Result<PhoneNumber, ShardError> {
     Reader::new(key, 5).number()
-}
-
-/// Prefix of all that stands for a number.
-pub fn standing_of(number: PhoneNumber) -> Vec<u8> {
-    Key::of(STANDING).number(number).0
-}
-
-/// Prefix of the suppressions of a tenant that stand for a number in a registry.
-pub fn standing_in(number: PhoneNumber, registry: RegistryId, tenant: TenantId) -> Vec<u8> {
-    Key::of(STANDING).number(number).byte(SUPPRESSED).u32(registry.0).u32(tenant.0).0
-}
-
-/// Prefix of the exemptions of a tenant that stand for a number.
-pub fn exempted(number: PhoneNumber, tenant: TenantId) -> Vec<u8> {
-    Key::of(STANDING).number(number).byte(EXEMPTED).u32(tenant.0).0
 }
 
 /// Prefix of an index, or a table of whole suppressions, of a tenant.
@@ -362,8 +346,7 @@ mod tests {
     fn keys_read_back() {
         let name = name();
         let exemption = ExemptionName { number: name.number, tenant: name.tenant, id: name.id };
-        assert_eq!(Standing::parse(&name.standing()).expect("key"), Standing::Suppression(name));
-        assert_eq!(Standing::parse(&exemption.standing()).expect("key"), Standing::Exemption(exemption));
+        assert_eq!(BundleId::parse_common(&BundleId(7, 2).common()).expect("key"), BundleId(7, 2));
         assert_eq!(Standing::parse_due(&name.due(9)).expect("key"), (9, Standing::Suppression(name)));
         assert_eq!(Standing::parse_due(&exemption.due(9)).expect("key"), (9, Standing::Exemption(exemption)));
         for ms in [None, Some(5)] {
@@ -406,10 +389,10 @@ mod tests {
     #[test]
     fn a_key_that_is_too_short_or_too_long_is_an_error() {
         assert!(matches!(parse_block(b"b12"), Err(ShardError::Key(3))));
-        assert!(matches!(Standing::parse(b""), Err(ShardError::Key(0))));
-        let mut long = name().standing();
+        assert!(matches!(Standing::parse_due(b""), Err(ShardError::Key(0))));
+        let mut long = name().due(9);
         long.push(0);
-        assert!(matches!(Standing::parse(&long), Err(ShardError::Key(_))));
+        assert!(matches!(Standing::parse_due(&long), Err(ShardError::Key(_))));
         assert!(matches!(Place::parse(&[0; 40]), Err(ShardError::Key(40))));
     }
 }
