@@ -101,17 +101,17 @@ async fn main() -> ExitCode {
             return ExitCode::SUCCESS;
         }
         Command::Run { scenario, seed, minutes, meanwhile, results, keep } => {
-            let asked = Asked { seed: seed.unwrap_or_else(rand::random), minutes, meanwhile, results, keep };
+            let options = CommonOptions { seed: seed.unwrap_or_else(rand::random), minutes, meanwhile, results, keep };
             // Whoever is interrupted drops what it holds: processes end, namespaces go.
             tokio::select! {
-                done = run_all(&scenario, &asked) => done,
+                done = run_all(&scenario, &options) => done,
                 error = interrupted() => Err(error),
             }
         }
         Command::Mutants { bug, seeds, results, without_control } => {
-            let asked = mutants::Asked { bug, seeds, results, control: !without_control };
+            let options = mutants::HuntOptions { bug, seeds, results, control: !without_control };
             tokio::select! {
-                done = mutants::hunt(&asked) => done,
+                done = mutants::hunt(&options) => done,
                 error = interrupted() => Err(error),
             }
         }
@@ -128,7 +128,7 @@ async fn main() -> ExitCode {
 }
 
 /// What is the same for all scenarios of a call.
-struct Asked {
+struct CommonOptions {
     seed: u64,
     minutes: f64,
     meanwhile: Meanwhile,
@@ -137,9 +137,9 @@ struct Asked {
 }
 
 /// One scenario or several, each on a cluster of its own; the worst outcome.
-async fn run_all(name: &str, asked: &Asked) -> Result<Outcome> {
-    let Asked { seed, meanwhile, keep, .. } = *asked;
-    let length = Duration::try_from_secs_f64(asked.minutes * 60.0).context("--minutes")?;
+async fn run_all(name: &str, options: &CommonOptions) -> Result<Outcome> {
+    let CommonOptions { seed, meanwhile, keep, .. } = *options;
+    let length = Duration::try_from_secs_f64(options.minutes * 60.0).context("--minutes")?;
     let goes_with = |scenario: &&Scenario| meanwhile.around(scenario.acts(seed)).is_some();
     let chosen: Vec<&'static Scenario> = match name {
         "all" => scenarios::all().filter(goes_with).collect(),
@@ -149,9 +149,9 @@ async fn run_all(name: &str, asked: &Asked) -> Result<Outcome> {
     let mut outcomes = Vec::new();
     for scenario in chosen {
         let name = meanwhile.of(scenario.name);
-        let folder = run::folder(&asked.results, &name, seed);
-        let asked = run::Asked { scenario, meanwhile, seed, length, folder, bug: None, calm: run::CALM, keep };
-        let outcome = match run::run(&asked).await {
+        let folder = run::folder(&options.results, &name, seed);
+        let options = run::RunOptions { scenario, meanwhile, seed, length, folder, bug: None, calm: run::CALM, keep };
+        let outcome = match run::run(&options).await {
             Ok(results) => results.verdict.outcome,
             Err(error) => {
                 say(&format!("  {error:#}"));
@@ -173,7 +173,7 @@ async fn interrupted() -> anyhow::Error {
     let waiting = async {
         let mut end = signal(SignalKind::terminate())?;
         tokio::select! {
-            asked = tokio::signal::ctrl_c() => asked?,
+            options = tokio::signal::ctrl_c() => options?,
             _ = end.recv() => {}
         }
         bail!("interrupted")

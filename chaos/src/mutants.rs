@@ -28,7 +28,7 @@ const CALM: Duration = Duration::from_secs(2);
 const LENGTH: Duration = Duration::from_secs(15);
 
 /// What is asked of a hunt.
-pub struct Asked {
+pub struct HuntOptions {
     /// One bug alone.
     pub bug: Option<String>,
     /// Seeds for each scenario, from 1 on.
@@ -102,23 +102,23 @@ fn prey(bug: Bug) -> (&'static str, &'static [&'static str]) {
 }
 
 /// Hunts; writes `mutants.json` and `mutants.md`.
-pub async fn hunt(asked: &Asked) -> Result<Outcome> {
+pub async fn hunt(options: &HuntOptions) -> Result<Outcome> {
     ensure_planted()?;
-    let bugs = match &asked.bug {
+    let bugs = match &options.bug {
         None => Bug::ALL.to_vec(),
         Some(name) => vec![Bug::named(name).with_context(|| format!("there is no bug {name}"))?],
     };
     let mut hunt = Hunt { commit: results::commit(), found: Vec::new(), held: Vec::new(), not_held: Vec::new() };
     for bug in bugs {
-        hunt.found.push(look_for(asked, bug).await?);
-        hunt.write(asked)?;
+        hunt.found.push(look_for(options, bug).await?);
+        hunt.write(options)?;
     }
-    if asked.control {
+    if options.control {
         let used: BTreeSet<&str> = hunt.found.iter().filter_map(|found| found.scenario).collect();
         for scenario in used.into_iter().filter_map(scenarios::named) {
-            let holds = once(asked, scenario, None, 1).await?.outcome == Outcome::Held;
+            let holds = once(options, scenario, None, 1).await?.outcome == Outcome::Held;
             (if holds { &mut hunt.held } else { &mut hunt.not_held }).push(scenario.name);
-            hunt.write(asked)?;
+            hunt.write(options)?;
         }
     }
     say(&hunt.table());
@@ -137,14 +137,14 @@ fn ensure_planted() -> Result<()> {
 }
 
 /// Tries one scenario after the other, each with all seeds, until the bug is found.
-async fn look_for(asked: &Asked, bug: Bug) -> Result<Found> {
+async fn look_for(options: &HuntOptions, bug: Bug) -> Result<Found> {
     let (does, scenarios) = prey(bug);
     let mut found = Found { bug: bug.name(), does, scenario: None, broken: Vec::new(), seeds: 0, seconds: 0.0 };
     for name in scenarios {
         let scenario = scenarios::named(name).with_context(|| format!("there is no scenario {name}"))?;
-        for seed in 1..=asked.seeds {
+        for seed in 1..=options.seeds {
             let began = Instant::now();
-            let verdict = once(asked, scenario, Some(bug), seed).await?;
+            let verdict = once(options, scenario, Some(bug), seed).await?;
             if verdict.outcome == Outcome::Broken {
                 let broken = verdict.promises.iter().filter(|promise| promise.broken > 0);
                 found.broken = broken.map(|promise| promise.promise).collect();
@@ -157,22 +157,22 @@ async fn look_for(asked: &Asked, bug: Bug) -> Result<Found> {
     Ok(found)
 }
 
-async fn once(asked: &Asked, scenario: &'static Scenario, bug: Option<Bug>, seed: u64) -> Result<Verdict> {
+async fn once(options: &HuntOptions, scenario: &'static Scenario, bug: Option<Bug>, seed: u64) -> Result<Verdict> {
     say(&format!("\nplanted: {}", bug.map_or("nothing", Bug::name)));
-    let folder = asked.results.join(format!("{}-{}-{seed}", bug.map_or("nothing", Bug::name), scenario.name));
+    let folder = options.results.join(format!("{}-{}-{seed}", bug.map_or("nothing", Bug::name), scenario.name));
     let meanwhile = Meanwhile::Nothing;
-    let asked = run::Asked { scenario, meanwhile, seed, length: LENGTH, folder, bug, calm: CALM, keep: false };
-    Ok(run(&asked).await?.verdict)
+    let options = run::RunOptions { scenario, meanwhile, seed, length: LENGTH, folder, bug, calm: CALM, keep: false };
+    Ok(run(&options).await?.verdict)
 }
 
 // === impl Hunt ===
 
 impl Hunt {
-    fn write(&self, asked: &Asked) -> Result<()> {
-        fs::create_dir_all(&asked.results).context("make a folder for the results")?;
+    fn write(&self, options: &HuntOptions) -> Result<()> {
+        fs::create_dir_all(&options.results).context("make a folder for the results")?;
         let json = serde_json::to_vec_pretty(self).context("encode the table")?;
-        fs::write(asked.results.join("mutants.json"), json).context("write the table")?;
-        fs::write(asked.results.join("mutants.md"), self.table()).context("write the table")
+        fs::write(options.results.join("mutants.json"), json).context("write the table")?;
+        fs::write(options.results.join("mutants.md"), self.table()).context("write the table")
     }
 
     fn table(&self) -> String {

@@ -89,7 +89,7 @@ impl Nemesis {
     }
 
     /// Who is who now.
-    pub async fn cast(&self) -> Result<Targets> {
+    pub async fn targets(&self) -> Result<Targets> {
         until(CAST_LIMIT, "every shard and the meta group to have a leader", || async {
             let led = self.cluster.led(&self.name).await;
             let most = led.iter().max_by_key(|(_, led)| **led).context("no node answers")?;
@@ -102,13 +102,13 @@ impl Nemesis {
     }
 
     /// Does one thing.
-    pub async fn perform(&mut self, act: &Act, cast: &Targets) -> Result<(), RoundError> {
+    pub async fn perform(&mut self, act: &Act, targets: &Targets) -> Result<(), RoundError> {
         match act {
             Act::Whole { replicas } => self.heal(*replicas).await.map_err(RoundError::NotHealed),
-            Act::Roll(group) => self.roll(&cast.all(group)).await.map_err(RoundError::NotHealed),
-            Act::Ended(group) => self.ended(&cast.all(group)).await.map_err(RoundError::NotHealed),
-            Act::Replaced(group) => self.replaced(&cast.all(group)).await.map_err(RoundError::NotHealed),
-            Act::LedByOthers(group) => self.led_by_others(&cast.all(group)).await.map_err(RoundError::NotHealed),
+            Act::Roll(group) => self.roll(&targets.all(group)).await.map_err(RoundError::NotHealed),
+            Act::Ended(group) => self.ended(&targets.all(group)).await.map_err(RoundError::NotHealed),
+            Act::Replaced(group) => self.replaced(&targets.all(group)).await.map_err(RoundError::NotHealed),
+            Act::LedByOthers(group) => self.led_by_others(&targets.all(group)).await.map_err(RoundError::NotHealed),
             Act::Load => self.errands.load(&self.routers()).await.map_err(RoundError::NotTried),
             Act::Loaded => self.errands.loaded().await.map_err(RoundError::NotHealed),
             Act::AddRule { router } => self.errands.add_rule(*router, &self.routers()).map_err(RoundError::NotTried),
@@ -120,12 +120,12 @@ impl Nemesis {
             Act::RepeatReleases => self.errands.repeat_releases().await.map_err(RoundError::NotHealed),
             Act::Join => self.cluster.add_node_in(&mut self.world).await.map(drop).map_err(RoundError::NotTried),
             Act::Depart { who, router } => {
-                let (node, through) = (cast.of(*who).index, self.cluster.routers[*router].grpc);
+                let (node, through) = (targets.of(*who).index, self.cluster.routers[*router].grpc);
                 self.moves = Some(Moves::drain(&self.cluster, node, through).await.map_err(RoundError::NotTried)?);
                 Ok(())
             }
             Act::Replace { who, router } => {
-                let (node, through) = (cast.of(*who).index, self.cluster.routers[*router].grpc);
+                let (node, through) = (targets.of(*who).index, self.cluster.routers[*router].grpc);
                 self.moves = Some(Moves::replace(&self.cluster, node, through).await.map_err(RoundError::NotHealed)?);
                 Ok(())
             }
@@ -142,7 +142,7 @@ impl Nemesis {
                 tokio::time::sleep(*time).await;
                 Ok(())
             }
-            other => self.hurt(other, cast).with_context(|| other.to_string()).map_err(RoundError::NotTried),
+            other => self.hurt(other, targets).with_context(|| other.to_string()).map_err(RoundError::NotTried),
         }
     }
 
@@ -155,15 +155,15 @@ impl Nemesis {
         self.errands.crowd(&self.routers(), shards).await
     }
 
-    fn hurt(&mut self, act: &Act, cast: &Targets) -> Result<()> {
+    fn hurt(&mut self, act: &Act, targets: &Targets) -> Result<()> {
         match act {
-            Act::Kill(group) => self.each(cast, group, Process::kill9),
-            Act::Start(group) => self.each(cast, group, Process::run),
-            Act::AskToEnd(group) => self.each(cast, group, |process| process.ask_to_end()),
-            Act::Pause(group) => self.each(cast, group, |process| process.pause()),
-            Act::Resume(group) => self.each(cast, group, |process| process.resume()),
+            Act::Kill(group) => self.each(targets, group, Process::kill9),
+            Act::Start(group) => self.each(targets, group, Process::run),
+            Act::AskToEnd(group) => self.each(targets, group, |process| process.ask_to_end()),
+            Act::Pause(group) => self.each(targets, group, |process| process.pause()),
+            Act::Resume(group) => self.each(targets, group, |process| process.resume()),
             Act::Harm { from, to, harm, both_ways } => {
-                let (from, to) = (cast.all(from), cast.all(to));
+                let (from, to) = (targets.all(from), targets.all(to));
                 let mut links = self.world.links().clone();
                 links.harm(&from, &to, *harm);
                 if *both_ways {
@@ -172,29 +172,29 @@ impl Nemesis {
                 self.world.set(links)
             }
             Act::Delay(group, delay, jitter) => {
-                cast.all(group).into_iter().try_for_each(|victim| self.world.delay(victim, *delay, *jitter))
+                targets.all(group).into_iter().try_for_each(|victim| self.world.delay(victim, *delay, *jitter))
             }
             Act::Mend => {
                 let harmed = self.world.mend()?;
                 ensure!(harmed > 0, "not one packet was harmed");
                 Ok(())
             }
-            Act::PowerCut(group) => self.power_cut(&cast.all(group)),
+            Act::PowerCut(group) => self.power_cut(&targets.all(group)),
             Act::Fill => self.disks.fill(),
             Act::Drain => self.make_room(),
-            Act::Flip(group, which, permille) => self.each(cast, group, |process| {
+            Act::Flip(group, which, permille) => self.each(targets, group, |process| {
                 ensure!(!process.is_running(), "{} runs", process.name());
                 damage::flip(&process.data, *which, *permille)
             }),
-            Act::Tear(group, bytes) => self.each(cast, group, |process| {
+            Act::Tear(group, bytes) => self.each(targets, group, |process| {
                 ensure!(!process.is_running(), "{} runs", process.name());
                 damage::tear(&process.data, *bytes)
             }),
-            Act::Stall(group) => self.tell(&cast.all(group), Told::Stall, 1),
-            Act::FailSync(group) => self.tell(&cast.all(group), Told::Fail, EIO),
-            Act::Clock(group, ahead_s) => self.tell(&cast.all(group), Told::ClockS, *ahead_s),
-            Act::Soothe(group) => self.soothe(&cast.all(group)),
-            Act::Wipe(group) => self.each(cast, group, wipe),
+            Act::Stall(group) => self.tell(&targets.all(group), Told::Stall, 1),
+            Act::FailSync(group) => self.tell(&targets.all(group), Told::Fail, EIO),
+            Act::Clock(group, ahead_s) => self.tell(&targets.all(group), Told::ClockS, *ahead_s),
+            Act::Soothe(group) => self.soothe(&targets.all(group)),
+            Act::Wipe(group) => self.each(targets, group, wipe),
             Act::Hold(_)
             | Act::Whole { .. }
             | Act::Roll(_)
@@ -220,8 +220,13 @@ impl Nemesis {
         }
     }
 
-    fn each(&mut self, cast: &Targets, group: &Group, mut what: impl FnMut(&mut Process) -> Result<()>) -> Result<()> {
-        cast.all(group).into_iter().try_for_each(|victim| what(self.cluster.process(victim)))
+    fn each(
+        &mut self,
+        targets: &Targets,
+        group: &Group,
+        mut what: impl FnMut(&mut Process) -> Result<()>,
+    ) -> Result<()> {
+        targets.all(group).into_iter().try_for_each(|victim| what(self.cluster.process(victim)))
     }
 
     /// All stand still before the first is gone, so that none does anything that another's end allows.

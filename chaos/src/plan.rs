@@ -228,12 +228,12 @@ impl Act {
         }
     }
 
-    /// The act in words, with the names of those that a cast gives its parts to.
-    pub fn told(&self, cast: &Targets) -> String {
+    /// The act in words, with the names of its targets.
+    pub fn told(&self, targets: &Targets) -> String {
         let parts = [Who::Leader, Who::Follower, Who::Other, Who::MetaLeader, Who::MetaFollower];
         let text = self.to_string();
         let played = parts.iter().filter(|who| text.contains(&who.to_string()));
-        let names: Vec<String> = played.map(|who| format!("{who} is {}", cast.of(*who))).collect();
+        let names: Vec<String> = played.map(|who| format!("{who} is {}", targets.of(*who))).collect();
         if names.is_empty() { text } else { format!("{text} ({})", names.join(", ")) }
     }
 }
@@ -368,15 +368,15 @@ mod tests {
 
     #[test]
     fn a_cast_names_everybody_once() {
-        let cast = Targets { leader: 2, follower: 0, meta_leader: 2, size: Size::default() };
+        let targets = Targets { leader: 2, follower: 0, meta_leader: 2, size: Size::default() };
         let minority = vec![Who::Leader, Who::MetaLeader, Who::Router(0)];
-        let mut both = cast.all(&Group::These(minority.clone()));
+        let mut both = targets.all(&Group::These(minority.clone()));
         assert_eq!(both.len(), 3);
         assert_eq!(both[0], Victim { role: Role::Node, index: 2 });
-        both.extend(cast.all(&Group::AllBut(minority)));
+        both.extend(targets.all(&Group::AllBut(minority)));
         both.sort();
-        assert_eq!(both, cast.all(&Group::everybody()));
-        assert_eq!(cast.of(Who::MetaFollower).index, 0);
-        assert_eq!(cast.of(Who::Other).index, 1);
+        assert_eq!(both, targets.all(&Group::everybody()));
+        assert_eq!(targets.of(Who::MetaFollower).index, 0);
+        assert_eq!(targets.of(Who::Other).index, 1);
     }
 }

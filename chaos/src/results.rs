@@ -62,9 +62,9 @@ pub struct Step {
 
 impl Step {
     /// An act with those who played in it.
-    pub fn new(round: usize, act: &Act, cast: &Targets, from: Moment, until: Moment) -> Step {
+    pub fn new(round: usize, act: &Act, targets: &Targets, from: Moment, until: Moment) -> Step {
         let seconds = |moment: Moment| moment.since(Moment(0)).as_secs_f64();
-        Step { round, act: act.told(cast), from_s: seconds(from), until_s: seconds(until) }
+        Step { round, act: act.told(targets), from_s: seconds(from), until_s: seconds(until) }
     }
 }
 

@@ -29,7 +29,7 @@ pub const CALM: Duration = Duration::from_secs(8);
 const PAUSE: Duration = Duration::from_secs(3);
 
 /// What is asked of a run.
-pub struct Asked {
+pub struct RunOptions {
     /// What is done.
     pub scenario: &'static Scenario,
     /// What goes on around it.
@@ -61,20 +61,20 @@ struct Done {
 }
 
 /// Does a scenario and judges. Whatever happens ends in a verdict; an error means that none could be written.
-pub async fn run(asked: &Asked) -> Result<Results> {
-    let Asked { scenario, seed, .. } = asked;
-    say(&format!("{}, seed {seed}: {}", asked.meanwhile.of(scenario.name), scenario.proves));
+pub async fn run(options: &RunOptions) -> Result<Results> {
+    let RunOptions { scenario, seed, .. } = options;
+    say(&format!("{}, seed {seed}: {}", options.meanwhile.of(scenario.name), scenario.proves));
     let mut done = Done::default();
-    let results = match Nemesis::build(Size::default(), scenario, asked.bug).await {
-        Ok(stage) => on(asked, stage, &mut done).await?,
+    let results = match Nemesis::build(Size::default(), scenario, options.bug).await {
+        Ok(nemesis) => on(options, nemesis, &mut done).await?,
         Err(error) => {
             done.not_tried = Some(format!("{error:#}"));
-            judge(asked, done, &Seen::default())
+            judge(options, done, &Seen::default())
         }
     };
-    results.write(&asked.folder)?;
+    results.write(&options.folder)?;
     say(&results.to_string());
-    say(&format!("  {}", asked.folder.join("report.html").display()));
+    say(&format!("  {}", options.folder.join("report.html").display()));
     Ok(results)
 }
 
@@ -89,18 +89,18 @@ struct Seen {
     errands: Option<Findings>,
 }
 
-async fn on(asked: &Asked, mut stage: Nemesis, done: &mut Done) -> Result<Results> {
-    let load = Load { seed: asked.seed, ..Load::default() };
+async fn on(options: &RunOptions, mut nemesis: Nemesis, done: &mut Done) -> Result<Results> {
+    let load = Load { seed: options.seed, ..Load::default() };
     let numbers = Numbers::for_clients(load.clients as usize);
-    stage.cluster().import(&numbers.list_files()).await?;
-    let urls = stage.cluster().router_urls();
+    nemesis.cluster().import(&numbers.list_files()).await?;
+    let urls = nemesis.cluster().router_urls();
     let workload = Workload::start(Routers::for_clients(&urls, load.clients)?, numbers.clone(), load);
-    rounds(asked, &mut stage, &workload, done).await;
+    rounds(options, &mut nemesis, &workload, done).await;
     let history = workload.stop().await?;
-    let errands = stage.end_errands().await;
+    let errands = nemesis.end_errands().await;
     let mut seen = Seen { events: history.events(), numbers: Some(numbers), ..Seen::default() };
     if done.not_healed.is_none() && done.not_tried.is_none() {
-        match stage.compare(replicas_at_the_end(&asked.scenario.acts(asked.seed))).await {
+        match nemesis.compare(replicas_at_the_end(&options.scenario.acts(options.seed))).await {
             Ok(entries) => (seen.equal, seen.live_entries) = (Some(true), Some(entries)),
             Err(error) => {
                 say(&format!("  {error:#}"));
@@ -116,50 +116,50 @@ async fn on(asked: &Asked, mut stage: Nemesis, done: &mut Done) -> Result<Result
             done.not_tried.get_or_insert_with(|| format!("end what was done beside the load: {error:#}"));
         }
     }
-    let results = judge(asked, std::mem::take(done), &seen);
+    let results = judge(options, std::mem::take(done), &seen);
     // What a planted bug left behind is of no use to anybody.
-    if (results.verdict.outcome == Outcome::Held || asked.bug.is_some()) && !asked.keep {
-        stage.passed()?;
+    if (results.verdict.outcome == Outcome::Held || options.bug.is_some()) && !options.keep {
+        nemesis.passed()?;
     }
     Ok(results)
 }
 
-async fn rounds(asked: &Asked, stage: &mut Nemesis, workload: &Workload, done: &mut Done) {
-    let mut dice = StdRng::seed_from_u64(asked.seed);
+async fn rounds(options: &RunOptions, nemesis: &mut Nemesis, workload: &Workload, done: &mut Done) {
+    let mut dice = StdRng::seed_from_u64(options.seed);
     let began = Instant::now();
-    tokio::time::sleep(asked.calm).await;
+    tokio::time::sleep(options.calm).await;
     loop {
-        let faults = (asked.scenario.round)(&mut dice);
-        done.may_fail |= asked.meanwhile.may_fail(&faults);
-        let Some(acts) = asked.meanwhile.around(faults) else {
-            done.not_tried = Some(format!("{} does not go with this", asked.scenario.name));
+        let faults = (options.scenario.round)(&mut dice);
+        done.may_fail |= options.meanwhile.may_fail(&faults);
+        let Some(acts) = options.meanwhile.around(faults) else {
+            done.not_tried = Some(format!("{} does not go with this", options.scenario.name));
             return;
         };
-        if let Err(trouble) = round(stage, workload, &acts, done).await {
+        if let Err(trouble) = round(nemesis, workload, &acts, done).await {
             match trouble {
                 RoundError::NotTried(error) => done.not_tried = Some(format!("{error:#}")),
                 RoundError::NotHealed(error) => done.not_healed = Some(format!("{error:#}")),
             }
             return;
         }
-        if asked.scenario.once || asked.meanwhile.is_once() || began.elapsed() + asked.calm >= asked.length {
+        if options.scenario.once || options.meanwhile.is_once() || began.elapsed() + options.calm >= options.length {
             break;
         }
         tokio::time::sleep(PAUSE).await;
     }
-    tokio::time::sleep(asked.calm).await;
+    tokio::time::sleep(options.calm).await;
 }
 
-async fn round(stage: &mut Nemesis, workload: &Workload, acts: &[Act], done: &mut Done) -> Result<(), RoundError> {
-    let cast = stage.cast().await.context("see who leads").map_err(RoundError::NotHealed)?;
+async fn round(nemesis: &mut Nemesis, workload: &Workload, acts: &[Act], done: &mut Done) -> Result<(), RoundError> {
+    let targets = nemesis.targets().await.context("see who leads").map_err(RoundError::NotHealed)?;
     let round = done.windows.len();
     let from = workload.now();
     done.windows.push(Window { from, until: Moment(u64::MAX) });
     for act in acts {
         let began = workload.now();
-        let result = stage.perform(act, &cast).await;
+        let result = nemesis.perform(act, &targets).await;
         let ended = workload.now();
-        let step = Step::new(round, act, &cast, began, ended);
+        let step = Step::new(round, act, &targets, began, ended);
         say(&format!("  {step}"));
         done.steps.push(step);
         result?;
@@ -171,7 +171,7 @@ async fn round(stage: &mut Nemesis, workload: &Workload, acts: &[Act], done: &mu
     Ok(())
 }
 
-fn judge(asked: &Asked, done: Done, seen: &Seen) -> Results {
+fn judge(options: &RunOptions, done: Done, seen: &Seen) -> Results {
     let world = seen.numbers.as_ref().map(Numbers::world).unwrap_or_default();
     let report = history::check(&world, &seen.events, &seen.sweep, CHECK_DEADLINE);
     let verdict = Verdict::of(&Evidence {
@@ -179,7 +179,7 @@ fn judge(asked: &Asked, done: Done, seen: &Seen) -> Results {
         swept: seen.sweep.len(),
         bulks: figures::bulks(&seen.events),
         windows: &done.windows,
-        may_fail: asked.scenario.may_fail || done.may_fail,
+        may_fail: options.scenario.may_fail || done.may_fail,
         healed: &done.healed,
         equal: seen.equal,
         errands: seen.errands.as_ref(),
@@ -201,11 +201,11 @@ fn judge(asked: &Asked, done: Done, seen: &Seen) -> Results {
         live_entries: seen.live_entries,
     };
     Results {
-        scenario: asked.meanwhile.of(asked.scenario.name),
-        proves: asked.scenario.proves,
-        seed: asked.seed,
-        minutes: asked.length.as_secs_f64() / 60.0,
-        planted: asked.bug.map(Bug::name),
+        scenario: options.meanwhile.of(options.scenario.name),
+        proves: options.scenario.proves,
+        seed: options.seed,
+        minutes: options.length.as_secs_f64() / 60.0,
+        planted: options.bug.map(Bug::name),
         commit: commit(),
         verdict,
         figures,

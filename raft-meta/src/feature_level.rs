@@ -21,11 +21,11 @@ const TICK: Duration = Duration::from_secs(1);
 const SETTLED: Duration = Duration::from_secs(5);
 
 /// Raises the level whenever this voter leads; for ever.
-pub(crate) async fn run(group: &Group, board: &PublishedCatalog, service: &Service) {
+pub(crate) async fn run(group: &Group, published: &PublishedCatalog, service: &Service) {
     let mut known_since: Option<Instant> = None;
     loop {
         sleep(TICK).await;
-        let next = next(&board.catalog()).filter(|_| group.is_leader());
+        let next = next(&published.catalog()).filter(|_| group.is_leader());
         let Some(next) = wait_for_all(next, service).await else {
             known_since = None;
             continue;

@@ -16,7 +16,7 @@ const MAX_CATALOG_BYTES: usize = 24 << 20;
 
 /// Applies changes and publishes what comes of them.
 pub struct CatalogMachine {
-    board: Arc<PublishedCatalog>,
+    published: Arc<PublishedCatalog>,
     /// How the catalog lies in the state. Changes come one at a time.
     layout: Mutex<Layout>,
 }
@@ -25,13 +25,13 @@ pub struct CatalogMachine {
 
 impl CatalogMachine {
     /// A machine that publishes what it decides here.
-    pub fn new(board: Arc<PublishedCatalog>) -> Self {
-        Self { board, layout: Mutex::default() }
+    pub fn new(published: Arc<PublishedCatalog>) -> Self {
+        Self { published, layout: Mutex::default() }
     }
 
     fn refuse(&self, why: NoCatalog) -> MachineError {
         if let NoCatalog::TooOld(too_old) = why {
-            self.board.outlived(too_old);
+            self.published.outlived(too_old);
         }
         MachineError::new(why)
     }
@@ -44,20 +44,20 @@ impl Machine for CatalogMachine {
             NotRead::Catalog(why) => self.refuse(why),
         })?;
         *self.layout.lock() = layout;
-        self.board.replace(catalog);
+        self.published.replace(catalog);
         Ok(())
     }
 
     fn apply(&self, command: &[u8], tx: &mut Transition<'_>) -> Result<Vec<u8>, MachineError> {
         let mut layout = self.layout.lock();
         // A change that this release cannot read must stop the replica: to skip it is to differ.
-        let (decision, changed) = decide(&self.board.catalog(), *layout, command).map_err(MachineError::new)?;
+        let (decision, changed) = decide(&self.published.catalog(), *layout, command).map_err(MachineError::new)?;
         if let Some((catalog, writes)) = changed {
             release::check(catalog.level).map_err(|why| self.refuse(why.into()))?;
             writes.put(tx);
             tx.commit()?;
             *layout = writes.layout;
-            self.board.publish(catalog, command.to_vec());
+            self.published.publish(catalog, command.to_vec());
         }
         Ok(codec::encode(&decision))
     }

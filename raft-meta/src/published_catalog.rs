@@ -94,7 +94,7 @@ impl PublishedCatalog {
     }
 
     /// What a watcher that has `revision` gets from here on.
-    pub(crate) fn feed(self: &Arc<Self>, revision: u64) -> CatalogWatch {
+    pub(crate) fn updates(self: &Arc<Self>, revision: u64) -> CatalogWatch {
         CatalogWatch::new(Arc::clone(self), self.notes.subscribe(), revision)
     }
 

@@ -44,7 +44,7 @@ pub trait Voter {
 /// A voter of the meta group in its process.
 pub(crate) struct LocalVoter<'a> {
     pub(crate) group: &'a Group,
-    pub(crate) board: &'a PublishedCatalog,
+    pub(crate) published: &'a PublishedCatalog,
 }
 
 // === impl LocalVoter ===
@@ -55,7 +55,7 @@ impl Voter for LocalVoter<'_> {
     }
 
     fn catalog(&self) -> Arc<Catalog> {
-        self.board.catalog()
+        self.published.catalog()
     }
 
     async fn propose(&self, change: &Change) {
@@ -103,13 +103,14 @@ pub fn next_step(catalog: &Catalog, founding: &Founding) -> Option<Change> {
 }
 
 /// Proposes what the catalog needs whenever this voter leads; for ever.
-pub(crate) async fn run(group: &Group, board: &PublishedCatalog, founding: &Founding) {
-    let mut revisions = board.revisions();
+pub(crate) async fn run(group: &Group, published: &PublishedCatalog, founding: &Founding) {
+    let mut revisions = published.revisions();
     loop {
         revisions.borrow_and_update();
         let leading = group.is_leader();
-        metrics::gauge!("dnc_meta_is_leader", "voter" => board.voter().to_owned()).set(f64::from(u8::from(leading)));
-        if leading && let Some(change) = next_step(&board.catalog(), founding) {
+        metrics::gauge!("dnc_meta_is_leader", "voter" => published.voter().to_owned())
+            .set(f64::from(u8::from(leading)));
+        if leading && let Some(change) = next_step(&published.catalog(), founding) {
             propose(group, &change).await;
         }
         // Also the pause after a failed or refused proposal: only a changed catalog ends it early.

@@ -310,10 +310,10 @@ impl Voting<'_> {
     /// Returns only if something breaks.
     async fn take_part(&self, host: &Host, raft: TcpListener, joined: &Joined) -> Result<(), Error> {
         let bootstrap = &joined.bootstrap;
-        let board = Arc::new(PublishedCatalog::new(self.options.id));
-        let machine = Arc::new(CatalogMachine::new(Arc::clone(&board)));
+        let published = Arc::new(PublishedCatalog::new(self.options.id));
+        let machine = Arc::new(CatalogMachine::new(Arc::clone(&published)));
         let started = host.start_group(GroupId::META, machine).await;
-        let group = started.map_err(|error| board.too_old().map_or_else(|| error.into(), Error::TooOld))?;
+        let group = started.map_err(|error| published.too_old().map_or_else(|| error.into(), Error::TooOld))?;
         let (cluster, member) = (bootstrap.cluster_id(), bootstrap.member(self.me));
         info!(voter = self.options.id, %cluster, member, "taking part in the meta group");
         let founding = Founding {
@@ -328,24 +328,24 @@ impl Voting<'_> {
             if member == self.options.id {
                 group.initialize(bootstrap.ids()).await.map_err(Error::Initialize)?;
             }
-            self.service.open(group.clone(), Arc::clone(&board));
-            let seat = LocalVoter { group: &group, board: &board };
+            self.service.open(group.clone(), Arc::clone(&published));
+            let seat = LocalVoter { group: &group, published: &published };
             let (dial, care) = (nodes::tcp(self.tls), self.options.care());
-            let founds = reconcile::run(&group, &board, &founding);
-            let raises = feature_level::run(&group, &board, self.service);
+            let founds = reconcile::run(&group, &published, &founding);
+            let raises = feature_level::run(&group, &published, self.service);
             tokio::join!(founds, rebalancer::run(&seat, &dial, care), voters::run(&group), raises);
             Ok(())
         };
         tokio::select! {
             served = host.serve(raft) => Ok(served?),
             worked = work => worked,
-            stopped = self.watch_over(&group, &board, joined) => Err(stopped),
+            stopped = self.watch_over(&group, &published, joined) => Err(stopped),
         }
     }
 
     /// Says when the voter is ready; returns when its replica has given up, or does not belong to the group any more: nobody
     /// tells it, so it asks.
-    async fn watch_over(&self, group: &Group, board: &PublishedCatalog, joined: &Joined) -> Error {
+    async fn watch_over(&self, group: &Group, published: &PublishedCatalog, joined: &Joined) -> Error {
         let configured: BTreeSet<u64> = self.options.voters.iter().map(|voter| voter.id).collect();
         let mut misfit = Misfit::default();
         let mut asked: Option<Instant> = None;
@@ -370,7 +370,7 @@ impl Voting<'_> {
                 asked = Some(Instant::now());
             }
             let status = group.status();
-            if let Some(too_old) = board.too_old() {
+            if let Some(too_old) = published.too_old() {
                 return too_old.into();
             }
             if status.role == Role::Stopped {
@@ -380,7 +380,7 @@ impl Voting<'_> {
             if !self.stop.is_cancelled()
                 && !*self.ready.borrow()
                 && status.leader.is_some()
-                && board.catalog().founding.is_some()
+                && published.catalog().founding.is_some()
             {
                 info!(voter = self.options.id, leader = status.leader.map(voter_of), "the meta voter is ready");
                 self.ready.send_replace(true);

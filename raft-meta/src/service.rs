@@ -119,8 +119,8 @@ impl Service {
     }
 
     /// Takes proposals and watchers from here on.
-    pub(crate) fn open(&self, group: Group, board: Arc<PublishedCatalog>) {
-        let opened = self.inner.group.set((group, board)).is_ok();
+    pub(crate) fn open(&self, group: Group, published: Arc<PublishedCatalog>) {
+        let opened = self.inner.group.set((group, published)).is_ok();
         assert!(opened, "a voter opens its service once");
     }
 
@@ -176,7 +176,7 @@ impl Service {
     async fn hinders(
         &self,
         group: &Group,
-        board: &PublishedCatalog,
+        published: &PublishedCatalog,
         recovery: RequestId,
         lost: &BTreeSet<NodeId>,
         limit: Duration,
@@ -184,7 +184,7 @@ impl Service {
         if let Err(error) = group.write(codec::encode(&Change::Read), limit).await {
             return self.outcome(Err(error)).map(Some);
         }
-        let Some(node) = rebalancer::answering(&board.catalog(), recovery, lost, &self.inner.tls).await else {
+        let Some(node) = rebalancer::answering(&published.catalog(), recovery, lost, &self.inner.tls).await else {
             return Ok(None);
         };
         let why = Refusal::BadRecovery(format!("node {node} answers the meta group, so it is not lost"));
@@ -222,12 +222,12 @@ impl MetaService for Service {
     type WatchStream = Pin<Box<dyn Stream<Item = Result<WatchEvent, Status>> + Send>>;
 
     async fn propose(&self, request: Request<ProposeRequest>) -> Result<Response<ProposeResponse>, Status> {
-        let (group, board) = self.group()?;
+        let (group, published) = self.group()?;
         self.check_metadata(&request)?;
         let (_, call, request) = request.into_parts();
         let change = read_change(&request.change).inspect_err(|_| self.count("invalid"))?;
         if let Some(peer) = dnc_tls::peer(&call) {
-            permission::check(&change, &board.catalog(), peer).inspect_err(|_| self.count("not_permitted"))?;
+            permission::check(&change, &published.catalog(), peer).inspect_err(|_| self.count("not_permitted"))?;
         }
         let _permit = self.inner.proposals.try_acquire().map_err(|_| {
             self.count("overloaded");
@@ -235,7 +235,7 @@ impl MetaService for Service {
         })?;
         let limit = Duration::from_millis(request.limit_ms.into()).min(MAX_WAIT);
         if let Change::Recover { id, lost, .. } = &change
-            && let Some(outcome) = self.hinders(group, board, *id, lost, limit).await?
+            && let Some(outcome) = self.hinders(group, published, *id, lost, limit).await?
         {
             return Ok(Response::new(ProposeResponse { outcome: Some(outcome) }));
         }
@@ -245,17 +245,17 @@ impl MetaService for Service {
     }
 
     async fn watch(&self, request: Request<WatchRequest>) -> Result<Response<Self::WatchStream>, Status> {
-        let (_, board) = self.group()?;
+        let (_, published) = self.group()?;
         self.check_metadata(&request)?;
         let peer = request.extensions().get::<ConnectionInfo>().and_then(|info| info.address);
         let request = request.into_inner();
         self.check_cluster(&request.cluster)?;
         let router = request.router.and_then(|router| self.inner.routers.follows(router, peer));
         let watcher = Watcher::enter(&self.inner, router)?;
-        let feed = board.feed(request.revision);
-        let events = stream::unfold((feed, watcher), |(mut feed, watcher)| async move {
-            let event = feed.next().await;
-            Some((Ok(event), (feed, watcher)))
+        let updates = published.updates(request.revision);
+        let events = stream::unfold((updates, watcher), |(mut updates, watcher)| async move {
+            let event = updates.next().await;
+            Some((Ok(event), (updates, watcher)))
         });
         let stop = self.inner.stop.clone().cancelled_owned();
         Ok(Response::new(events.take_until(stop).boxed()))
@@ -284,7 +284,7 @@ impl MetaService for Service {
             members,
             ailment: self.ailment(),
             runs: Some(release_message(&Release::ours())),
-            level: self.inner.group.get().map_or(0, |(_, board)| board.catalog().level),
+            level: self.inner.group.get().map_or(0, |(_, published)| published.catalog().level),
             routers: self.inner.routers.told(),
             configured: self.configured().collect(),
             now_ms: now_ms(),

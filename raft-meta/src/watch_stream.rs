@@ -20,7 +20,7 @@ pub(crate) const ALIVE: Duration = Duration::from_secs(5);
 
 /// One watcher's place in the changes.
 pub(crate) struct CatalogWatch {
-    board: Arc<PublishedCatalog>,
+    published: Arc<PublishedCatalog>,
     notes: broadcast::Receiver<Note>,
     /// The revision that the watcher has once it has read what was given to it.
     sent: u64,
@@ -31,8 +31,8 @@ pub(crate) struct CatalogWatch {
 // === impl CatalogWatch ===
 
 impl CatalogWatch {
-    pub(crate) fn new(board: Arc<PublishedCatalog>, notes: broadcast::Receiver<Note>, revision: u64) -> Self {
-        Self { board, notes, sent: revision, behind: true }
+    pub(crate) fn new(published: Arc<PublishedCatalog>, notes: broadcast::Receiver<Note>, revision: u64) -> Self {
+        Self { published, notes, sent: revision, behind: true }
     }
 
     /// The next thing to tell the watcher. Nothing is lost if the future is dropped.
@@ -53,7 +53,9 @@ impl CatalogWatch {
                 Ok(Ok(Note::Changed(_) | Note::Replaced) | Err(RecvError::Lagged(_))) => {
                     self.behind = true;
                 }
-                Ok(Err(RecvError::Closed)) => unreachable!("the feed holds the board, which holds the sender"),
+                Ok(Err(RecvError::Closed)) => {
+                    unreachable!("the stream holds the published catalog, which holds the sender")
+                }
             }
         };
         WatchEvent { event: Some(event) }
@@ -64,7 +66,7 @@ impl CatalogWatch {
         if !std::mem::take(&mut self.behind) {
             return None;
         }
-        let catalog = self.board.catalog();
+        let catalog = self.published.catalog();
         if catalog.revision <= self.sent {
             return None;
         }

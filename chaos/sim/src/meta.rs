@@ -31,7 +31,7 @@ const TICK: Duration = Duration::from_millis(300);
 /// A voter, as the reconciler sees it.
 struct Seat {
     group: Group,
-    board: Arc<PublishedCatalog>,
+    published: Arc<PublishedCatalog>,
     host: Host,
 }
 
@@ -43,7 +43,7 @@ impl Voter for Seat {
     }
 
     fn catalog(&self) -> Arc<Catalog> {
-        self.board.catalog()
+        self.published.catalog()
     }
 
     async fn propose(&self, change: &Change) {
@@ -74,11 +74,11 @@ fn brief(change: &Change) -> String {
 /// One life of a voter.
 pub async fn run(world: World, id: u64) -> anyhow::Result<()> {
     let host = world.host(&follow::voter(id)).await?;
-    let board = Arc::new(PublishedCatalog::new(id));
-    let machine = Arc::new(CatalogMachine::new(board.clone()));
+    let published = Arc::new(PublishedCatalog::new(id));
+    let machine = Arc::new(CatalogMachine::new(published.clone()));
     let peers = Arc::new(|node| Some(follow::voter(node)));
     let group = host.start(GroupId::META, id, machine, peers).await?;
-    world.keeps(host.name(), board.clone());
+    world.keeps(host.name(), published.clone());
     let founding = Founding {
         cluster: u128::from(world.plan().seed) + 1,
         log_key: [1; 32],
@@ -86,7 +86,7 @@ pub async fn run(world: World, id: u64) -> anyhow::Result<()> {
         replication: REPLICATION,
         initial_nodes: REPLICATION,
     };
-    let seat = Seat { group: group.clone(), board: board.clone(), host: host.clone() };
+    let seat = Seat { group: group.clone(), published: published.clone(), host: host.clone() };
     let dial = rpc::dial(host.port().clone());
     let care = RepairPolicy { replace_after: Duration::ZERO, repairs_at_once: 1 };
     let founds = async {
@@ -100,7 +100,7 @@ pub async fn run(world: World, id: u64) -> anyhow::Result<()> {
             sleep(TICK).await;
         }
     };
-    let handler = handler(host.clone(), group.clone(), board);
+    let handler = handler(host.clone(), group.clone(), published);
     tokio::select! {
         biased;
         served = host.port().serve(handler) => Ok(served?),
@@ -109,9 +109,9 @@ pub async fn run(world: World, id: u64) -> anyhow::Result<()> {
     }
 }
 
-fn handler(host: Host, group: Group, board: Arc<PublishedCatalog>) -> Handler {
+fn handler(host: Host, group: Group, published: Arc<PublishedCatalog>) -> Handler {
     Arc::new(move |path, body| {
-        let (host, group, board) = (host.clone(), group.clone(), board.clone());
+        let (host, group, published) = (host.clone(), group.clone(), published.clone());
         Box::pin(async move {
             match path.as_str() {
                 follow::PROPOSE => {
@@ -124,7 +124,7 @@ fn handler(host: Host, group: Group, board: Arc<PublishedCatalog>) -> Handler {
                 }
                 follow::CATALOG => {
                     let newer_than: u64 = codec::decode(&body).map_err(|error| error.to_string())?;
-                    let catalog = board.catalog();
+                    let catalog = published.catalog();
                     Ok(codec::encode(&Some(catalog.as_ref()).filter(|catalog| catalog.revision > newer_than)))
                 }
                 path => host.answer(path, body).await,

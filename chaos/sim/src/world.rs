@@ -165,14 +165,14 @@ impl World {
     }
 
     /// A voter of the meta group shows what is decided here.
-    pub fn keeps(&self, host: &str, board: Arc<PublishedCatalog>) {
-        self.inner.boards.lock().insert(host.to_owned(), board);
+    pub fn keeps(&self, host: &str, published: Arc<PublishedCatalog>) {
+        self.inner.boards.lock().insert(host.to_owned(), published);
     }
 
     /// The newest catalog of all voters.
     pub fn catalog(&self) -> Arc<Catalog> {
         let boards = self.inner.boards.lock();
-        boards.values().map(|board| board.catalog()).max_by_key(|catalog| catalog.revision).unwrap_or_default()
+        boards.values().map(|published| published.catalog()).max_by_key(|catalog| catalog.revision).unwrap_or_default()
     }
 
     /// Nothing breaks any more.

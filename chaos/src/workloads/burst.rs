@@ -19,7 +19,7 @@ const CALLERS: usize = 24;
 /// The exchange of the numbers, in every area code in turn: none of the workload's.
 const EXCHANGE: &str = "776";
 
-/// The errand.
+/// The workload.
 pub struct Burst {
     routers: Vec<SocketAddr>,
     watch: Watch,

@@ -19,14 +19,14 @@ use super::{AREAS, Findings, LIMIT, Shared};
 /// Whole blocks that are suppressed: more than the smallest filter takes, twice over.
 const BLOCKS: usize = 4;
 
-/// Exchanges to look for them in: none of any other errand's, nor of the workload's.
+/// Exchanges to look for them in: none of any other workload's.
 const EXCHANGES: std::ops::Range<u16> = 220..400;
 
 /// Numbers in one request, and requests at a time.
 const BULK: usize = 500;
 const AT_ONCE: usize = 8;
 
-/// The errand.
+/// The workload.
 #[derive(Default)]
 pub struct Crowd {
     found: Shared,

@@ -25,7 +25,7 @@ const NUMBERS: usize = 24;
 /// How long one stays exempted, and then does not, at least; each number has a pace of its own.
 const PACE: Duration = Duration::from_millis(200);
 
-/// The errand.
+/// The workload.
 pub struct Exempt {
     watch: Watch,
     stop: CancellationToken,

@@ -38,7 +38,7 @@ const RUDE: Duration = Duration::from_millis(100);
 /// How much must be answered while more call than are taken in, as a part of what is answered while as many do.
 const GOODPUT_MIN: f64 = 0.9;
 
-/// The errand.
+/// The workload.
 #[derive(Default)]
 pub struct Flood {
     callers: JoinSet<()>,

@@ -33,7 +33,7 @@ const BULK: usize = 200;
 /// The exchange of the workload's numbers, which no other list may name.
 const WORKLOAD: u64 = 555;
 
-/// The errand.
+/// The workload.
 pub struct Lists {
     routers: Vec<SocketAddr>,
     states: Arc<States>,
@@ -143,7 +143,7 @@ fn without_workload(mut held: Held) -> Held {
 /// Asks one router for numbers of which many are on one version and not on another, for ever.
 async fn ask_on(router: SocketAddr, states: &States, found: &Shared, seed: u64) {
     for round in 0u64.. {
-        // The pace of this errand, not a wait for anything.
+        // The pace of this workload, not a wait for anything.
         sleep(PAUSE).await;
         let Ok(Ok(router)) = tokio::time::timeout(Duration::from_secs(1), Router::connect(router)).await else {
             continue;

@@ -1,7 +1,7 @@
 //! What is done beside the load, by a scenario that needs it: lists that are replaced, rules that are
 //! added, exemptions that come and go, callers in floods.
 //!
-//! Each errand asks both routers all the time whether what was acknowledged is so. What they saw that
+//! Each workload asks both routers all the time whether what was acknowledged is so. What they saw that
 //! must not be ends up in [`Findings`].
 
 mod burst;

@@ -20,7 +20,7 @@ const NUMBERS: usize = 32;
 /// The exchange of the numbers: none of the workload's.
 const EXCHANGE: &str = "774";
 
-/// The errand.
+/// The workload.
 pub struct Repeats {
     client: Client,
     watch: Watch,

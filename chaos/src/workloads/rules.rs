@@ -17,7 +17,7 @@ use super::{AREAS, Findings, LIMIT, PAUSE};
 /// The exchange that rules list, in one area code after the other: none of the workload's.
 const EXCHANGE: &str = "777";
 
-/// The errand.
+/// The workload.
 pub struct Rules {
     routers: Vec<SocketAddr>,
     watch: Watch,

@@ -47,7 +47,7 @@ struct Kept {
 }
 
 /// A number, and since when it must not be cleared.
-type Asked = (PhoneNumber, u64);
+type Watched = (PhoneNumber, u64);
 
 // === impl Watch ===
 
@@ -77,7 +77,7 @@ impl Watch {
         for asking in self.asking {
             asking.await.context("a task broke down")?;
         }
-        let all: Vec<Asked> = lock(&self.kept).since.iter().map(|(number, since)| (*number, *since)).collect();
+        let all: Vec<Watched> = lock(&self.kept).since.iter().map(|(number, since)| (*number, *since)).collect();
         for at in &self.routers {
             let Ok(Ok(router)) = timeout(ANSWER_LIMIT, Router::connect(*at)).await else { continue };
             for numbers in all.chunks(BULK) {
@@ -122,7 +122,7 @@ impl Kept {
         }
     }
 
-    fn pick(&self, round: usize) -> Vec<Asked> {
+    fn pick(&self, round: usize) -> Vec<Watched> {
         let asked = |(since, number): (&u64, &PhoneNumber)| (*number, *since);
         let last = self.by_since.iter().rev().take(LAST).map(asked);
         let older = self.by_since.len().saturating_sub(LAST);
@@ -139,7 +139,7 @@ fn lock(kept: &Mutex<Kept>) -> std::sync::MutexGuard<'_, Kept> {
 async fn ask_on(at: SocketAddr, tenant: &str, kept: &Mutex<Kept>, found: &Shared) {
     let mut connected: Option<Router> = None;
     for round in 0.. {
-        // The pace of this errand, not a wait for anything.
+        // The pace of this workload, not a wait for anything.
         sleep(PAUSE).await;
         let numbers = lock(kept).pick(round);
         if numbers.is_empty() {
@@ -164,7 +164,7 @@ async fn look(
     router: &Router,
     at: SocketAddr,
     tenant: &str,
-    asked: &[Asked],
+    asked: &[Watched],
     kept: &Mutex<Kept>,
     found: &Shared,
 ) -> Result<()> {

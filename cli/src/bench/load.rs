@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow};
 use dnc_client::CaFile;
 use dnc_core::generate::Random;
-use dnc_load::{Asked, Caller, Client, Tally, Way, Window};
+use dnc_load::{Caller, Client, Query, Tally, Way, Window};
 use tokio::task::JoinSet;
 
 use super::population::Population;
@@ -62,7 +62,7 @@ pub async fn run(load: &Load) -> Result<Report> {
 
 impl Source {
     /// The next number to ask about.
-    fn draw(&mut self) -> Asked {
+    fn draw(&mut self) -> Query {
         match self.random.chance(self.hit_ratio) {
             true => self.population.hit(&mut self.random),
             false => self.population.miss(&mut self.random),

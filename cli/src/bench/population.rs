@@ -15,7 +15,7 @@ use anyhow::{Result, bail, ensure};
 use dnc_core::area::Area;
 use dnc_core::generate::{Permutation, Random, mix};
 use dnc_core::place::Place;
-use dnc_load::Asked;
+use dnc_load::Query;
 
 /// Lines of a block.
 pub const LINES: u32 = 10_000;
@@ -93,7 +93,7 @@ impl Population {
     }
 
     /// A listed number, each as likely as the others.
-    pub fn hit(&self, random: &mut Random) -> Asked {
+    pub fn hit(&self, random: &mut Random) -> Query {
         let (each, more) = self.share();
         let place = random.below(self.numbers);
         let larger = more * (each + 1);
@@ -105,7 +105,7 @@ impl Population {
     }
 
     /// A number that is not listed: any block, any such line in it.
-    pub fn miss(&self, random: &mut Random) -> Asked {
+    pub fn miss(&self, random: &mut Random) -> Query {
         let block = random.below(u64::from(self.blocks())) as u32;
         let listed = u64::from(self.listed(block));
         let rank = listed + random.below(u64::from(LINES) - listed);
@@ -124,10 +124,10 @@ impl Population {
         })
     }
 
-    fn number(&self, block: u32, rank: u32) -> Asked {
+    fn number(&self, block: u32, rank: u32) -> Query {
         let line = self.permutation(block).place(u64::from(rank));
         let national = self.prefix(block) * u64::from(LINES) + line;
-        Asked { digits: COUNTRY + national, listed: rank < self.listed(block) }
+        Query { digits: COUNTRY + national, listed: rank < self.listed(block) }
     }
 
     fn permutation(&self, block: u32) -> Permutation {

@@ -27,11 +27,11 @@ const KEY: &str = "key.pem";
 #[derive(Args)]
 pub struct CertArgs {
     #[command(subcommand)]
-    asked: Asked,
+    asked: CertCommand,
 }
 
 #[derive(Subcommand)]
-enum Asked {
+enum CertCommand {
     /// Make a CA for a cluster: ca.pem, which all processes and callers get, and ca.key, which only this command needs; or else voters,
     /// with join-tokens, so that nodes and routers get their certificates from them.
     Ca(Ca),
@@ -85,9 +85,9 @@ struct Issue {
 /// Does what was asked. Nothing is sent anywhere.
 pub fn run(asked: CertArgs) -> Result<ExitCode> {
     match asked.asked {
-        Asked::Ca(asked) => make_ca(&asked)?,
-        Asked::Issue(asked) => issue(&asked)?,
-        Asked::Show { file } => show(&file)?,
+        CertCommand::Ca(asked) => make_ca(&asked)?,
+        CertCommand::Issue(asked) => issue(&asked)?,
+        CertCommand::Show { file } => show(&file)?,
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -56,11 +56,11 @@ pub(crate) struct Pool {
     pub(crate) options: HostOptions,
     pub(crate) throttle: Arc<Throttle>,
     pub(crate) peers: Arc<dyn Peers>,
-    lines: Mutex<HashMap<(NodeId, Purpose), Line>>,
+    slots: Mutex<HashMap<(NodeId, Purpose), Slot>>,
 }
 
 /// A connection, or when to try again.
-enum Line {
+enum Slot {
     Open { channel: Channel, number: u64 },
     Down { until: Instant, number: u64 },
 }
@@ -78,7 +78,7 @@ pub(crate) struct Loan {
 impl Pool {
     pub(crate) fn new(cluster: ClusterId, me: NodeId, options: HostOptions, peers: Arc<dyn Peers>) -> Self {
         let throttle = Arc::new(Throttle::new());
-        Self { cluster, me, options, throttle, peers, lines: Mutex::new(HashMap::new()) }
+        Self { cluster, me, options, throttle, peers, slots: Mutex::new(HashMap::new()) }
     }
 
     pub(crate) fn envelope(&self, to: NodeId, (group, generation): GroupGeneration) -> Envelope {
@@ -88,20 +88,20 @@ impl Pool {
 
     /// The connection to a peer. It is opened by its first call; an error says why it cannot be now.
     pub(crate) fn get(&self, to: NodeId, purpose: Purpose) -> Result<Loan, String> {
-        let mut lines = self.lines.lock();
-        let number = match lines.get(&(to, purpose)) {
-            Some(Line::Open { channel, number }) => {
+        let mut slots = self.slots.lock();
+        let number = match slots.get(&(to, purpose)) {
+            Some(Slot::Open { channel, number }) => {
                 return Ok(self.lend(channel.clone(), to, purpose, *number));
             }
-            Some(Line::Down { until, .. }) if *until > Instant::now() => {
+            Some(Slot::Down { until, .. }) if *until > Instant::now() => {
                 return Err(format!("the connection to node {to} has just failed"));
             }
-            Some(Line::Down { number, .. }) => number + 1,
+            Some(Slot::Down { number, .. }) => number + 1,
             None => 0,
         };
         let address = self.peers.address(to).ok_or_else(|| format!("the address of node {to} is not known"))?;
         let channel = self.connect(&address)?;
-        lines.insert((to, purpose), Line::Open { channel: channel.clone(), number });
+        slots.insert((to, purpose), Slot::Open { channel: channel.clone(), number });
         Ok(self.lend(channel, to, purpose, number))
     }
 
@@ -132,13 +132,13 @@ impl Pool {
         if is_answer_of_peer(status.code()) {
             return;
         }
-        let mut lines = self.lines.lock();
+        let mut slots = self.slots.lock();
         // Many groups notice the same failure, and only the first counts.
-        if let Some(line) = lines.get_mut(&(loan.to, loan.purpose))
-            && matches!(line, Line::Open { number, .. } if *number == loan.number)
+        if let Some(slot) = slots.get_mut(&(loan.to, loan.purpose))
+            && matches!(slot, Slot::Open { number, .. } if *number == loan.number)
         {
             let until = Instant::now() + Duration::from_millis(self.options.reconnect_ms);
-            *line = Line::Down { until, number: loan.number };
+            *slot = Slot::Down { until, number: loan.number };
         }
     }
 }

@@ -58,7 +58,7 @@ struct Inner {
     slots: RwLock<BTreeMap<ShardId, Slot>>,
     /// The replicas of the slots once more, for checks: these ask for every shard each time, and take no lock.
     running: ArcSwap<Running>,
-    /// Counts the replicas that were started: a new one may not know the newest wishes.
+    /// Counts the replicas that were started: a new one may not know which versions must be resident.
     started: AtomicU64,
 }
 
@@ -154,7 +154,7 @@ impl Hosting {
             tended: HashMap::new(),
         };
         let mut changed = cache.subscribe();
-        let mut wishes = Residency::default();
+        let mut residency = Residency::default();
         let mut was_ready = false;
         let mut failing = String::new();
         let mut ticks = interval(TICK);
@@ -177,7 +177,7 @@ impl Hosting {
                 .tender
                 .host
                 .throttle_snapshots(known.catalog.moves.plan.as_ref().map_or(0, |plan| plan.purpose.throttle));
-            wishes.make(&self, &known.catalog).await;
+            residency.make(&self, &known.catalog).await;
             let needed: Vec<ShardId> = known.catalog.shard_map.shards_of(node).collect();
             if !was_ready && !known.catalog.shard_map.replicas.is_empty() && self.is_ready(&needed) {
                 // Once: a node that is about to stop says that it is not any more.

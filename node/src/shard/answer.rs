@@ -45,7 +45,7 @@ pub struct Begun<'a> {
     /// The versions of the view, if all are resident here.
     residents: Option<Prepared>,
     /// Where each of these looks for the numbers.
-    sought: SmallVec<[Vec<Probe>; 2]>,
+    probes: SmallVec<[Vec<Probe>; 2]>,
 }
 
 /// The numbers that a bulk registry lists.
@@ -102,12 +102,12 @@ impl Shard {
     ) -> Result<Begun<'a>, ShardError> {
         let residents = view.and_then(|view| self.versions.prepared(view));
         let lists = || residents.iter().flat_map(|all| all.iter()).map(|(_, resident)| resident);
-        let mut sought: SmallVec<[_; 2]> = lists().map(|list| list.room(numbers.len())).collect();
+        let mut probes: SmallVec<[_; 2]> = lists().map(|list| list.room(numbers.len())).collect();
         let mut before = None;
         let state = self.loaded.load();
         let filter = state.as_ref().map(|loaded| loaded.standing.current()).filter(|filter| !filter.is_empty());
         for some in numbers.chunks(FETCHED) {
-            lists().zip(&mut sought).for_each(|(list, sought)| list.seek(some, sought));
+            lists().zip(&mut probes).for_each(|(list, probes)| list.seek(some, probes));
             if let Some(filter) = &filter {
                 some.iter().for_each(|number| filter.fetch(*number));
             }
@@ -142,7 +142,7 @@ impl Shard {
             self.filtered.hits.fetch_add(hits, Ordering::Relaxed);
             self.filtered.false_hits.fetch_add(false_hits, Ordering::Relaxed);
         }
-        Ok(Begun { numbers, found, residents, sought })
+        Ok(Begun { numbers, found, residents, probes })
     }
 
     /// Newest catalog revision that a barrier in the log names, applied or not.
@@ -190,9 +190,9 @@ impl Begun<'_> {
     /// Looks up what lists hold.
     pub fn finish(self) -> Found {
         let bulk = self.residents.map(|residents| {
-            let listed = residents.iter().zip(&self.sought).map(|((registry, resident), sought)| Listed {
+            let listed = residents.iter().zip(&self.probes).map(|((registry, resident), probes)| Listed {
                 registry: *registry,
-                numbers: resident.holding_sought(self.numbers, sought),
+                numbers: resident.holding_probed(self.numbers, probes),
             });
             listed.filter(|listed| listed.numbers.any()).collect()
         });

@@ -90,8 +90,8 @@ impl Quotients {
 
     /// Says where these numbers are looked for, and has it brought from memory without waiting for it.
     #[inline]
-    pub fn seek(&self, numbers: &[PhoneNumber], sought: &mut Vec<Probe>) {
-        sought.extend(numbers.iter().map(|number| {
+    pub fn seek(&self, numbers: &[PhoneNumber], probes: &mut Vec<Probe>) {
+        probes.extend(numbers.iter().map(|number| {
             let near = number.to_u64().wrapping_sub(self.base);
             let place = scatter(near);
             let (cell, tag) = if near < DOMAIN { (self.cell_of(place), tag(place)) } else { (self.sharing, NOTHING) };
@@ -105,9 +105,9 @@ impl Quotients {
     pub fn look_up(&self, numbers: &[Probe]) -> Known {
         assert!(numbers.len() <= CHUNK, "a bit for each");
         let (mut held, mut full) = (0, 0);
-        for (at, sought) in numbers.iter().enumerate() {
-            let cell = &self.cells[sought.cell as usize];
-            held |= u64::from(cell.has(sought.tag)) << at;
+        for (at, probe) in numbers.iter().enumerate() {
+            let cell = &self.cells[probe.cell as usize];
+            held |= u64::from(cell.has(probe.tag)) << at;
             full |= u64::from(cell.taken == OVERFULL) << at;
         }
         Known { held, unsure: full & !held }
@@ -232,9 +232,9 @@ mod tests {
                 listed.iter().flat_map(|number| like(*number)).filter_map(|number| PhoneNumber::from_u64(number).ok()).collect();
             let mut left = 0;
             for chunk in asked.chunks(CHUNK) {
-                let mut sought = Vec::new();
-                quotients.seek(chunk, &mut sought);
-                let Known { held, unsure } = quotients.look_up(&sought);
+                let mut probes = Vec::new();
+                quotients.seek(chunk, &mut probes);
+                let Known { held, unsure } = quotients.look_up(&probes);
                 prop_assert_eq!(held & unsure, 0);
                 left += unsure.count_ones() as usize;
                 for (at, number) in chunk.iter().enumerate() {

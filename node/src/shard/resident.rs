@@ -78,26 +78,26 @@ impl Resident {
 
     /// Says where these numbers are looked for, and has it brought from memory without waiting for it; nothing where only blocks say it.
     #[inline]
-    pub fn seek(&self, numbers: &[PhoneNumber], sought: &mut Vec<Probe>) {
-        self.quotients.iter().for_each(|quotients| quotients.seek(numbers, sought));
+    pub fn seek(&self, numbers: &[PhoneNumber], probes: &mut Vec<Probe>) {
+        self.quotients.iter().for_each(|quotients| quotients.seek(numbers, probes));
     }
 
     /// Which of these numbers the list holds.
     pub fn holding(&self, numbers: &[PhoneNumber]) -> Bits {
-        let mut sought = self.room(numbers.len());
-        self.seek(numbers, &mut sought);
-        self.holding_sought(numbers, &sought)
+        let mut probes = self.room(numbers.len());
+        self.seek(numbers, &mut probes);
+        self.holding_probed(numbers, &probes)
     }
 
     /// The same, where [`Resident::seek`] has said where they are looked for.
-    pub fn holding_sought(&self, numbers: &[PhoneNumber], sought: &[Probe]) -> Bits {
+    pub fn holding_probed(&self, numbers: &[PhoneNumber], probes: &[Probe]) -> Bits {
         let Some(quotients) = &self.quotients else {
             return Bits::of_chunks(numbers, |chunk| self.look_into_blocks(chunk));
         };
-        assert_eq!(sought.len(), numbers.len(), "each number is sought");
-        let mut sought = sought.chunks(CHUNK);
+        assert_eq!(probes.len(), numbers.len(), "each number has a probe");
+        let mut probes = probes.chunks(CHUNK);
         Bits::of_chunks(numbers, |chunk| {
-            let Known { held, unsure } = quotients.look_up(sought.next().unwrap_or_default());
+            let Known { held, unsure } = quotients.look_up(probes.next().unwrap_or_default());
             ones(unsure).filter(|at| self.holds(chunk[*at])).fold(held, |held, at| held | 1 << at)
         })
     }

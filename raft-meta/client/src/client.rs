@@ -105,7 +105,7 @@ pub enum ProposeError {
 }
 
 /// What only the leader does.
-enum Asked {
+enum LeaderRequest {
     /// An encoded change.
     Change(Vec<u8>),
     /// Have this voter come or go.
@@ -164,7 +164,7 @@ impl MetaClient {
 
     /// Proposes a change until it is decided or the limit has passed. Changes are safe to repeat, so an unknown outcome is asked again.
     pub async fn propose(&self, change: &Change, limit: Duration) -> Result<Decision, ProposeError> {
-        self.ask_leader(&Asked::Change(codec::encode(change)), limit).await
+        self.ask_leader(&LeaderRequest::Change(codec::encode(change)), limit).await
     }
 
     /// Has a voter taken in, taken in again with another data folder, or let go. Safe to repeat.
@@ -174,7 +174,7 @@ impl MetaClient {
         change: VoterChange,
         limit: Duration,
     ) -> Result<Decision, ProposeError> {
-        self.ask_leader(&Asked::Voter(voter, change), limit).await
+        self.ask_leader(&LeaderRequest::Voter(voter, change), limit).await
     }
 
     /// The cluster that most of the addresses lead to, and those that lead elsewhere. Asks until enough of them answer.
@@ -240,7 +240,7 @@ impl MetaClient {
     }
 
     /// Asks until the leader has decided or the limit has passed.
-    async fn ask_leader(&self, asked: &Asked, limit: Duration) -> Result<Decision, ProposeError> {
+    async fn ask_leader(&self, asked: &LeaderRequest, limit: Duration) -> Result<Decision, ProposeError> {
         let deadline = Instant::now() + limit;
         let mut backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(500));
         // The next to ask is the last of the list; whoever was asked in vain goes to its front.
@@ -287,24 +287,24 @@ impl MetaClient {
     }
 
     /// Asks one voter once.
-    async fn attempt(&self, address: &str, asked: &Asked, deadline: Instant) -> Result<Decision, Attempt> {
-        let attempt = if matches!(asked, Asked::Change(_)) { ATTEMPT } else { CHANGE_VOTER };
+    async fn attempt(&self, address: &str, asked: &LeaderRequest, deadline: Instant) -> Result<Decision, Attempt> {
+        let attempt = if matches!(asked, LeaderRequest::Change(_)) { ATTEMPT } else { CHANGE_VOTER };
         let until = deadline.min(Instant::now() + attempt);
         let limit = until.saturating_duration_since(Instant::now());
         let limit_ms = u32::try_from(limit.as_millis()).unwrap_or(u32::MAX);
         let mut service = self.service(address).map_err(Attempt::Failed)?;
         let answer = async {
             match asked {
-                Asked::Change(change) => {
+                LeaderRequest::Change(change) => {
                     service.propose(self.request(ProposeRequest { change: change.clone(), limit_ms })).await
                 }
-                Asked::Voter(voter, VoterChange::Add) => {
+                LeaderRequest::Voter(voter, VoterChange::Add) => {
                     service.add_voter(self.request(AddVoterRequest { voter: *voter, limit_ms })).await
                 }
-                Asked::Voter(voter, VoterChange::Replace) => {
+                LeaderRequest::Voter(voter, VoterChange::Replace) => {
                     service.replace_voter(self.request(ReplaceVoterRequest { voter: *voter, limit_ms })).await
                 }
-                Asked::Voter(voter, VoterChange::Remove) => {
+                LeaderRequest::Voter(voter, VoterChange::Remove) => {
                     service.remove_voter(self.request(RemoveVoterRequest { voter: *voter, limit_ms })).await
                 }
             }

@@ -15,7 +15,7 @@ use super::{MAX_WAIT, Service};
 use crate::bootstrap::member::{places, voter_of};
 use crate::bootstrap::{Answer, Bootstrap, Told, ask};
 use crate::routers;
-use crate::voters::change::{Asked, NotChanged};
+use crate::voters::change::{ChangeRequest, NotChanged};
 use crate::voters::standing::{Standing, standing};
 
 // === impl Service ===
@@ -95,7 +95,7 @@ impl Service {
         };
         let mut answers = self.inner.others.ask().await;
         answers.insert(self.inner.me.voter, self.answer()?);
-        let asked = Asked { voter, answers: &answers, bootstrap: self.bootstrap()?, group, limit };
+        let asked = ChangeRequest { voter, answers: &answers, bootstrap: self.bootstrap()?, group, limit };
         Ok(match asked.change(change).await {
             Ok(()) => Ok(led),
             Err(NotChanged::Refused(why)) => Ok(codec::encode(&Decision::Refused(why))),

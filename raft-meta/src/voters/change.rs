@@ -31,7 +31,7 @@ pub(crate) enum NotChanged {
 }
 
 /// The voter that is to be changed, and what the leader goes by. It must have led a majority just now.
-pub(crate) struct Asked<'a> {
+pub(crate) struct ChangeRequest<'a> {
     pub(crate) voter: u64,
     /// What all configured voters answered, this one included.
     pub(crate) answers: &'a BTreeMap<u64, Answer>,
@@ -40,9 +40,9 @@ pub(crate) struct Asked<'a> {
     pub(crate) limit: Duration,
 }
 
-// === impl Asked ===
+// === impl ChangeRequest ===
 
-impl Asked<'_> {
+impl ChangeRequest<'_> {
     pub(crate) async fn change(&self, change: VoterChange) -> Result<(), NotChanged> {
         if !(1..VOTER_IDS).contains(&self.voter) {
             return Err(NotChanged::Refused(Refusal::UnknownVoter(self.voter)));

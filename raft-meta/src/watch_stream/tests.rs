@@ -8,12 +8,12 @@ use proptest::prelude::*;
 use super::*;
 
 /// Changes what the machine would change, and publishes it as the machine would.
-fn propose(board: &PublishedCatalog, change: &Change) -> Decision {
-    let before = board.catalog();
+fn propose(published: &PublishedCatalog, change: &Change) -> Decision {
+    let before = published.catalog();
     let mut catalog = before.as_ref().clone();
     let decision = catalog.apply(change.clone());
     if catalog.revision != before.revision {
-        board.publish(catalog, codec::encode(change));
+        published.publish(catalog, codec::encode(change));
     }
     decision
 }
@@ -41,16 +41,16 @@ fn kind(event: &WatchEvent) -> &'static str {
 }
 
 /// What the stream has to say at once, if anything.
-async fn at_once(feed: &mut CatalogWatch) -> Option<WatchEvent> {
+async fn at_once(updates: &mut CatalogWatch) -> Option<WatchEvent> {
     // The runtime lets a task poll so often in one go; a poll that it cut short would look like silence.
     tokio::task::yield_now().await;
-    feed.next().now_or_never()
+    updates.next().now_or_never()
 }
 
 /// Reads the stream until it has nothing more to say.
-async fn drain(feed: &mut CatalogWatch, cache: &CatalogCache) -> Vec<&'static str> {
+async fn drain(updates: &mut CatalogWatch, cache: &CatalogCache) -> Vec<&'static str> {
     let mut kinds = Vec::new();
-    while let Some(event) = at_once(feed).await {
+    while let Some(event) = at_once(updates).await {
         kinds.push(kind(&event));
         take(cache, event).expect("fits");
     }
@@ -59,29 +59,29 @@ async fn drain(feed: &mut CatalogWatch, cache: &CatalogCache) -> Vec<&'static st
 
 #[tokio::test]
 async fn a_watcher_gets_a_snapshot_and_then_every_change() {
-    let board = Arc::new(PublishedCatalog::new(1));
-    propose(&board, &found(7));
-    let (mut feed, cache) = (board.feed(0), CatalogCache::new());
-    propose(&board, &register(1));
+    let published = Arc::new(PublishedCatalog::new(1));
+    propose(&published, &found(7));
+    let (mut updates, cache) = (published.updates(0), CatalogCache::new());
+    propose(&published, &register(1));
     // What came between the subscription and the first read is in the snapshot, and is not told twice.
-    assert_eq!(drain(&mut feed, &cache).await, ["snapshot"]);
-    propose(&board, &register(2));
-    propose(&board, &register(2));
-    propose(&board, &register(3));
-    assert_eq!(drain(&mut feed, &cache).await, ["change", "change"]);
-    assert_eq!(cache.get().catalog, *board.catalog());
+    assert_eq!(drain(&mut updates, &cache).await, ["snapshot"]);
+    propose(&published, &register(2));
+    propose(&published, &register(2));
+    propose(&published, &register(3));
+    assert_eq!(drain(&mut updates, &cache).await, ["change", "change"]);
+    assert_eq!(cache.get().catalog, *published.catalog());
 }
 
 #[tokio::test]
 async fn a_watcher_that_is_up_to_date_gets_changes_alone() {
-    let board = Arc::new(PublishedCatalog::new(1));
-    propose(&board, &found(7));
+    let published = Arc::new(PublishedCatalog::new(1));
+    propose(&published, &found(7));
     let cache = CatalogCache::new();
-    cache.offer(board.catalog().as_ref().clone()).expect("ours");
-    let mut feed = board.feed(1);
-    assert_eq!(drain(&mut feed, &cache).await, [""; 0]);
-    propose(&board, &register(1));
-    assert_eq!(drain(&mut feed, &cache).await, ["change"]);
+    cache.offer(published.catalog().as_ref().clone()).expect("ours");
+    let mut updates = published.updates(1);
+    assert_eq!(drain(&mut updates, &cache).await, [""; 0]);
+    propose(&published, &register(1));
+    assert_eq!(drain(&mut updates, &cache).await, ["change"]);
 }
 
 #[tokio::test]
@@ -94,48 +94,48 @@ async fn a_watcher_ahead_of_a_lagging_voter_is_told_only_what_is_new_to_it() {
     }
     propose(&behind, &changes[0]);
     let cache = CatalogCache::new();
-    drain(&mut ahead.feed(0), &cache).await;
-    let mut feed = behind.feed(4);
-    assert_eq!(drain(&mut feed, &cache).await, [""; 0]);
+    drain(&mut ahead.updates(0), &cache).await;
+    let mut updates = behind.updates(4);
+    assert_eq!(drain(&mut updates, &cache).await, [""; 0]);
     for change in &changes[1..] {
         propose(&behind, change);
     }
     propose(&behind, &register(4));
-    assert_eq!(drain(&mut feed, &cache).await, ["change"]);
+    assert_eq!(drain(&mut updates, &cache).await, ["change"]);
     assert_eq!(cache.get().catalog, *behind.catalog());
 }
 
 #[tokio::test]
 async fn a_slow_watcher_gets_a_snapshot_and_nothing_is_kept_for_it() {
-    let board = Arc::new(PublishedCatalog::with_capacity(1, 4));
-    propose(&board, &found(7));
-    let (mut feed, cache) = (board.feed(0), CatalogCache::new());
-    assert_eq!(drain(&mut feed, &cache).await, ["snapshot"]);
+    let published = Arc::new(PublishedCatalog::with_capacity(1, 4));
+    propose(&published, &found(7));
+    let (mut updates, cache) = (published.updates(0), CatalogCache::new());
+    assert_eq!(drain(&mut updates, &cache).await, ["snapshot"]);
     for incarnation in 0..500 {
-        propose(&board, &register(incarnation));
+        propose(&published, &register(incarnation));
     }
     // Of 500 changes at most the last four are still there, and the snapshot holds them all.
-    assert_eq!(drain(&mut feed, &cache).await, ["snapshot"]);
-    assert_eq!(cache.get().catalog, *board.catalog());
-    propose(&board, &register(1_000));
-    assert_eq!(drain(&mut feed, &cache).await, ["change"]);
+    assert_eq!(drain(&mut updates, &cache).await, ["snapshot"]);
+    assert_eq!(cache.get().catalog, *published.catalog());
+    propose(&published, &register(1_000));
+    assert_eq!(drain(&mut updates, &cache).await, ["change"]);
 }
 
 #[tokio::test]
 async fn a_catalog_loaded_as_a_whole_is_told_as_a_snapshot() {
-    let board = Arc::new(PublishedCatalog::new(1));
-    propose(&board, &found(7));
-    let (mut feed, cache) = (board.feed(0), CatalogCache::new());
-    drain(&mut feed, &cache).await;
-    let mut catalog = board.catalog().as_ref().clone();
+    let published = Arc::new(PublishedCatalog::new(1));
+    propose(&published, &found(7));
+    let (mut updates, cache) = (published.updates(0), CatalogCache::new());
+    drain(&mut updates, &cache).await;
+    let mut catalog = published.catalog().as_ref().clone();
     catalog.apply(register(1));
     catalog.apply(register(2));
-    board.replace(catalog.clone());
-    assert_eq!(drain(&mut feed, &cache).await, ["snapshot"]);
+    published.replace(catalog.clone());
+    assert_eq!(drain(&mut updates, &cache).await, ["snapshot"]);
     // The same again, as a restarted replica loads it: nothing new.
-    board.replace(catalog);
-    assert_eq!(drain(&mut feed, &cache).await, [""; 0]);
-    assert_eq!(cache.get().catalog, *board.catalog());
+    published.replace(catalog);
+    assert_eq!(drain(&mut updates, &cache).await, [""; 0]);
+    assert_eq!(cache.get().catalog, *published.catalog());
 }
 
 #[test]
@@ -201,28 +201,28 @@ proptest! {
             .build()
             .expect("a runtime");
         runtime.block_on(async {
-            let board = Arc::new(PublishedCatalog::with_capacity(1, kept));
+            let published = Arc::new(PublishedCatalog::with_capacity(1, kept));
             let mut history = vec![Catalog::default()];
             let cache = CatalogCache::new();
-            let mut feed = board.feed(0);
+            let mut updates = published.updates(0);
             for act in acts {
                 match act {
                     Act::Propose(change) => {
-                        propose(&board, &change);
+                        propose(&published, &change);
                     }
-                    Act::Reload => board.replace(board.catalog().as_ref().clone()),
-                    Act::Reconnect => feed = board.feed(cache.get().catalog.revision),
+                    Act::Reload => published.replace(published.catalog().as_ref().clone()),
+                    Act::Reconnect => updates = published.updates(cache.get().catalog.revision),
                     Act::Read(events) => {
                         for _ in 0..events {
                             let before = cache.get().catalog.revision;
-                            if let Some(event) = at_once(&mut feed).await {
+                            if let Some(event) = at_once(&mut updates).await {
                                 take(&cache, event).expect("no gap");
                             }
                             assert!(cache.get().catalog.revision >= before);
                         }
                     }
                 }
-                let now = board.catalog();
+                let now = published.catalog();
                 if now.revision as usize == history.len() {
                     history.push(now.as_ref().clone());
                 }
@@ -230,8 +230,8 @@ proptest! {
                 let known = cache.get();
                 assert_eq!(known.catalog, history[known.catalog.revision as usize]);
             }
-            drain(&mut feed, &cache).await;
-            assert_eq!(cache.get().catalog, *board.catalog());
+            drain(&mut updates, &cache).await;
+            assert_eq!(cache.get().catalog, *published.catalog());
         });
     }
 }

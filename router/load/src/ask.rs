@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
 
 use crate::connection::Connection;
-use crate::{Asked, Caller, Tally, Window};
+use crate::{Caller, Query, Tally, Window};
 
 /// After a failure a worker waits this long, so that a router that refuses is not asked in a busy loop.
 const BACK_OFF: Duration = Duration::from_millis(10);
@@ -71,7 +71,7 @@ impl Client {
     }
 
     /// Asks about the numbers that are drawn until the window ends.
-    pub async fn ask(mut self, mut draw: impl FnMut() -> Asked, window: Window) -> Tally {
+    pub async fn ask(mut self, mut draw: impl FnMut() -> Query, window: Window) -> Tally {
         let mut tally = Tally::new(window);
         while window.goes_on() {
             let done = match self.way {
@@ -88,7 +88,7 @@ impl Client {
     }
 
     /// One call about these numbers.
-    async fn call(&mut self, asked: Vec<Asked>, tally: &mut Tally) -> Result<(), Status> {
+    async fn call(&mut self, asked: Vec<Query>, tally: &mut Tally) -> Result<(), Status> {
         match self.way {
             Way::Packed(_) => {
                 let numbers = asked.iter().map(|one| one.digits).collect();
@@ -97,7 +97,7 @@ impl Client {
                 tally.checked(begun, &asked, answer.verdicts.iter().map(|verdict| unpacked(*verdict)))
             }
             Way::Bulk(_) => {
-                let item = |one: &Asked| BulkItem { phone_number: text(*one), ..BulkItem::default() };
+                let item = |one: &Query| BulkItem { phone_number: text(*one), ..BulkItem::default() };
                 let request =
                     BulkCheckRequest { items: asked.iter().map(item).collect(), ..BulkCheckRequest::default() };
                 let (begun, answer): (_, BulkChecked) = self.answer(&request).await?;
@@ -128,7 +128,7 @@ impl Client {
     async fn stream(
         &mut self,
         in_flight: usize,
-        draw: &mut impl FnMut() -> Asked,
+        draw: &mut impl FnMut() -> Query,
         tally: &mut Tally,
         window: Window,
     ) -> Result<(), Status> {
@@ -160,12 +160,12 @@ async fn within<T>(limit: Duration, call: impl Future<Output = Result<T, Status>
     timeout(limit, call).await.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer in time")))
 }
 
-fn request(asked: Asked) -> CheckRequest {
+fn request(asked: Query) -> CheckRequest {
     CheckRequest { phone_number: text(asked), ..CheckRequest::default() }
 }
 
 /// E.164.
-fn text(asked: Asked) -> String {
+fn text(asked: Query) -> String {
     format!("+{}", asked.digits)
 }
 

@@ -17,7 +17,7 @@ pub use self::tally::{Tally, Verdicts, Window};
 
 /// A number to ask about, and what is true of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Asked {
+pub struct Query {
     /// E.164 digits.
     pub digits: u64,
     /// Whether it is listed.

@@ -9,7 +9,7 @@ use serde::Serialize;
 use tokio::time::Instant;
 use tonic::{Code, Status};
 
-use crate::Asked;
+use crate::Query;
 
 /// The longest time that a histogram tells apart.
 const LONGEST: Duration = Duration::from_secs(120);
@@ -110,7 +110,7 @@ impl Tally {
     pub fn checked(
         &mut self,
         begun: Instant,
-        asked: &[Asked],
+        asked: &[Query],
         verdicts: impl ExactSizeIterator<Item = Verdict>,
     ) -> Result<(), Status> {
         if verdicts.len() != asked.len() {
@@ -199,8 +199,8 @@ mod tests {
 
     fn checked(warm_up: Duration, answers: &[(bool, Verdict)]) -> Tally {
         let mut tally = Tally::new(Window::after(warm_up, MINUTE));
-        let asked: Vec<Asked> =
-            answers.iter().map(|(listed, _)| Asked { digits: 12_015_550_100, listed: *listed }).collect();
+        let asked: Vec<Query> =
+            answers.iter().map(|(listed, _)| Query { digits: 12_015_550_100, listed: *listed }).collect();
         let verdicts = answers.iter().map(|(_, verdict)| *verdict);
         tally.checked(Instant::now(), &asked, verdicts).expect("as many answers as numbers");
         tally
@@ -227,7 +227,7 @@ mod tests {
     #[test]
     fn a_missing_answer_is_a_failure() {
         let mut tally = Tally::new(Window::after(Duration::ZERO, MINUTE));
-        let asked = [Asked { digits: 12_015_550_100, listed: true }];
+        let asked = [Query { digits: 12_015_550_100, listed: true }];
         let status = tally.checked(Instant::now(), &asked, [].into_iter()).expect_err("one is missing");
         tally.failed(&status);
         assert_eq!((tally.numbers, tally.errors.get("data_loss")), (0, Some(&1)));

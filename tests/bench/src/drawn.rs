@@ -5,14 +5,14 @@ use std::collections::HashSet;
 use anyhow::Result;
 use dnc_core::generate::{NationalList, Random};
 use dnc_core::number::PhoneNumber;
-use dnc_load::Asked;
+use dnc_load::Query;
 
 /// How many are drawn: asked in turn, and too many for a processor's caches to hold what answers them.
 const DRAWN: usize = 1 << 20;
 
 /// Numbers in the order in which they are asked.
 pub struct Drawn {
-    all: Vec<Asked>,
+    all: Vec<Query>,
     next: usize,
 }
 
@@ -25,13 +25,13 @@ impl Drawn {
         let draw = |_| {
             let listed = random.chance(0.5);
             let number = if listed { list.hit(&mut random) } else { list.miss(&mut random) };
-            Asked { digits: number.to_u64(), listed }
+            Query { digits: number.to_u64(), listed }
         };
         Self { all: (0..DRAWN).map(draw).collect(), next: 0 }
     }
 
     /// These.
-    pub fn of(all: Vec<Asked>) -> Self {
+    pub fn of(all: Vec<Query>) -> Self {
         Self { all, next: 0 }
     }
 
@@ -43,12 +43,12 @@ impl Drawn {
     }
 
     /// The next number.
-    pub fn one(&mut self) -> Asked {
+    pub fn one(&mut self) -> Query {
         self.many(1)[0]
     }
 
     /// The next few numbers.
-    pub fn many(&mut self, count: usize) -> &[Asked] {
+    pub fn many(&mut self, count: usize) -> &[Query] {
         if self.next + count > self.all.len() {
             self.next = 0;
         }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use dnc_core::generate::NationalList;
-use dnc_load::{Asked, Tally};
+use dnc_load::{Query, Tally};
 use futures::future::try_join_all;
 use nix::unistd::{User, geteuid};
 use tempfile::TempDir;
@@ -142,7 +142,7 @@ impl Postgres {
         let each = connections.into_iter().map(|mut connection| {
             let (mut tally, drawn) = (Tally::new(window), &drawn);
             async move {
-                let mut asked: Vec<Asked> = Vec::with_capacity(size);
+                let mut asked: Vec<Query> = Vec::with_capacity(size);
                 while window.goes_on() {
                     asked.clear();
                     asked.extend_from_slice(drawn.borrow_mut().many(size));
@@ -223,7 +223,7 @@ impl Connection {
     }
 
     /// The numbers that are there.
-    async fn ask(&mut self, how: How, asked: &[Asked]) -> Result<Vec<u64>> {
+    async fn ask(&mut self, how: How, asked: &[Query]) -> Result<Vec<u64>> {
         let mut value = Vec::with_capacity(asked.len() * 12 + 20);
         if matches!(how, How::Any(_)) {
             // One dimension, no nulls, of bigints, so many, counted from 1.

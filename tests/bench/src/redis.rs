@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use dnc_core::generate::NationalList;
-use dnc_load::{Asked, Tally};
+use dnc_load::{Query, Tally};
 use dnc_tests::cluster::secured::authority;
 use dnc_tls::{CaFile, Role};
 use futures::future::try_join_all;
@@ -113,7 +113,7 @@ impl Redis {
             let (mut tally, drawn) = (Tally::new(window), &drawn);
             async move {
                 let (How::Many(size) | How::Each(size) | How::Packed(size)) = how;
-                let mut asked: Vec<Asked> = Vec::with_capacity(size);
+                let mut asked: Vec<Query> = Vec::with_capacity(size);
                 while window.goes_on() {
                     asked.clear();
                     asked.extend_from_slice(drawn.borrow_mut().many(size));
@@ -161,7 +161,7 @@ fn with_tls(command: &mut Command, folder: &Path) -> Result<(u16, CaFile)> {
 // === impl Connection ===
 
 impl Connection {
-    fn write(&mut self, how: How, asked: &[Asked]) {
+    fn write(&mut self, how: How, asked: &[Query]) {
         match how {
             How::Many(_) => self.command("SMISMEMBER", ALL, asked.iter().map(|one| &one.digits)),
             How::Each(_) => asked.iter().for_each(|one| self.command("SISMEMBER", ALL, [&one.digits])),

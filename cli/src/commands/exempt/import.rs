@@ -14,7 +14,7 @@ use tokio::task::spawn_blocking;
 
 use super::Ground;
 use super::replace::{self, LeftOut};
-use super::rows::{self, Asked, Row, Said};
+use super::rows::{self, ReadOptions, Row, Said};
 use crate::args::{Caller, Output};
 use crate::commands::suppress::IN_PART;
 use crate::commands::suppress::parts::{PATIENCE, count_all, unless_stopped};
@@ -88,7 +88,7 @@ impl Import {
         let only = self.replace.then(|| self.source.clone());
         let (file, asked) = (
             self.file.clone(),
-            Asked { usual: usual.clone(), ignored: self.ignore_column.clone(), only, today, begins },
+            ReadOptions { usual: usual.clone(), ignored: self.ignore_column.clone(), only, today, begins },
         );
         let Said { rows, ended: over } = spawn_blocking(move || rows::read(&file, &asked)).await??;
         if over > 0 {

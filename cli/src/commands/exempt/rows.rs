@@ -39,7 +39,7 @@ pub struct Said {
 }
 
 /// What a file is read by.
-pub struct Asked {
+pub struct ReadOptions {
     /// What the flags say of each exemption.
     pub usual: GrantExemptionRequest,
     /// Columns that somebody has looked at.
@@ -66,7 +66,7 @@ enum Column {
 }
 
 /// Reads a whole file, or says what is wrong with it.
-pub fn read(path: &Path, asked: &Asked) -> Result<Said> {
+pub fn read(path: &Path, asked: &ReadOptions) -> Result<Said> {
     let file = File::open(path).with_context(|| format!("read {}", path.display()))?;
     let name = path.file_name().map_or_else(String::new, |name| name.to_string_lossy().into_owned());
     let (mut header, mut rows, mut bad, mut named) = (None, Vec::new(), 0_u64, Vec::new());
@@ -123,7 +123,7 @@ fn plain(name: &str) -> String {
     name.to_lowercase().replace([' ', '-', '_'], "")
 }
 
-fn columns(names: &[String], asked: &Asked) -> Result<Vec<Column>> {
+fn columns(names: &[String], asked: &ReadOptions) -> Result<Vec<Column>> {
     let plain_names: Vec<String> = names.iter().map(|name| plain(name)).collect();
     // Before any name is shown: in a file without a first line of names they are those of people.
     let phones = plain_names.iter().filter(|name| ["phone", "phonenumber"].contains(&name.as_str())).count();
@@ -179,7 +179,7 @@ fn exemptions(
     line: u64,
     columns: &[Column],
     cells: &[String],
-    asked: &Asked,
+    asked: &ReadOptions,
     rows: &mut Vec<Row>,
 ) -> Result<(), String> {
     let (mut one, mut days) = (GrantExemptionRequest::default(), Vec::new());
@@ -266,13 +266,13 @@ mod tests {
 
     use super::*;
 
-    fn asked() -> Asked {
+    fn asked() -> ReadOptions {
         let usual = GrantExemptionRequest { granted_by: "crm".into(), ..GrantExemptionRequest::default() };
         let begins = "2026-06-01T12:00:00Z".parse().unwrap();
-        Asked { usual, ignored: Vec::new(), only: None, today: date(2026, 6, 1), begins }
+        ReadOptions { usual, ignored: Vec::new(), only: None, today: date(2026, 6, 1), begins }
     }
 
-    fn read(text: &str, asked: &Asked) -> Result<Vec<String>, String> {
+    fn read(text: &str, asked: &ReadOptions) -> Result<Vec<String>, String> {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("customers.csv");
         std::fs::write(&path, text).unwrap();
@@ -286,7 +286,7 @@ mod tests {
 
     #[test]
     fn of_one_number_and_ground_the_latest_day_counts_even_if_it_has_ended() {
-        let replacing = Asked { only: Some("shop".into()), ..asked() };
+        let replacing = ReadOptions { only: Some("shop".into()), ..asked() };
         let text = "phone,purchase_date,expires_at,source\n\
                     2015550100,2026-04-01,,\n2015550100,2026-05-01,,shop\n2015550100,2026-03-01,,\n\
                     2015550101,2026-04-01,,\n2015550101,2026-05-01,2026-05-20T00:00:00Z,\n";
@@ -343,10 +343,10 @@ mod tests {
             let text = format!("phone,purchase_date,{name}\n2015550100,2026-05-01,yes\n");
             let why = read(&text, &asked()).unwrap_err();
             assert!(why.contains(name) && why.contains("--ignore-column"), "{why}");
-            let told = Asked { ignored: vec![name.to_uppercase()], ..asked() };
+            let told = ReadOptions { ignored: vec![name.to_uppercase()], ..asked() };
             assert_eq!(read(&text, &told).unwrap().len(), 1);
         }
-        let misspelt = Asked { ignored: vec!["notse".into()], ..asked() };
+        let misspelt = ReadOptions { ignored: vec!["notse".into()], ..asked() };
         assert!(read("phone,purchase_date,notes\n2015550100,2026-05-01,\n", &misspelt).is_err());
         for header in [
             "phone",
@@ -385,7 +385,7 @@ mod tests {
             let why = read(&text, &asked()).expect_err(line);
             assert!(why.starts_with("nothing was sent: line 4: "), "{line}: {why}");
         }
-        let other = Asked { only: Some("shop".into()), ..asked() };
+        let other = ReadOptions { only: Some("shop".into()), ..asked() };
         assert!(read("phone,purchase_date,source\n2015550100,2026-05-01,fair\n", &other).is_err());
         assert!(read("phone,purchase_date,source\n2015550100,2026-05-01,shop\n", &other).is_ok());
     }

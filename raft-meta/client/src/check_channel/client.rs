@@ -74,7 +74,7 @@ enum Event {
     /// So many bytes have come; none if the node has closed it.
     Received(usize),
     /// Somebody asks; nobody will any more if there is none.
-    Asked(Option<Ask>),
+    Request(Option<Ask>),
     /// Something was sent.
     Sent,
 }
@@ -182,8 +182,8 @@ impl Connection {
                         self.heard = Instant::now();
                         self.give()?;
                     }
-                    Event::Asked(Some(ask)) => self.take(ask, asks).await,
-                    Event::Asked(None) => return Ok(()),
+                    Event::Request(Some(ask)) => self.take(ask, asks).await,
+                    Event::Request(None) => return Ok(()),
                     Event::Sent => {}
                 },
                 () = &mut look => {
@@ -209,7 +209,7 @@ impl Connection {
             && !self.is_ending
             && let Poll::Ready(ask) = asks.poll_recv(context)
         {
-            return Poll::Ready(Ok(Event::Asked(ask)));
+            return Poll::Ready(Ok(Event::Request(ask)));
         }
         if self.out.has_remaining()
             && let Poll::Ready(written) = Pin::new(&mut self.stream).poll_write(context, &self.out)

@@ -152,7 +152,7 @@ mod tests {
     use jiff::civil::date;
 
     use super::*;
-    use crate::import::scope::tests::{area, areas_scope, one, settle, wishes};
+    use crate::import::scope::tests::{area, areas_scope, declaration, one, settle};
 
     fn counts(parts: &[(&str, u64)]) -> Counts {
         parts.iter().map(|(text, count)| (area(text), *count)).collect()
@@ -172,7 +172,7 @@ mod tests {
     /// What speaks against a full list of this day, by word.
     fn against(kind: RegistryKind, day: &str, areas: &[(&str, u64)], before: Option<&Content>) -> Vec<&'static str> {
         let names: Vec<&str> = areas.iter().map(|(area, _)| *area).collect();
-        let scope = settle(kind, &wishes(day, &[], false), &one(&names, None)).expect("settles");
+        let scope = settle(kind, &declaration(day, &[], false), &one(&names, None)).expect("settles");
         let after = counts(areas);
         let case = LoadFacts {
             kind,
@@ -226,7 +226,8 @@ mod tests {
     fn a_list_of_a_whole_country_has_numbers_nearly_everywhere() {
         let place: Place = "US".parse().expect("a country");
         let all: Vec<Area> = place.areas().collect();
-        let scope = settle(RegistryKind::Federal, &wishes("2026-11-20", &[], true), &one(&[], None)).expect("settles");
+        let scope =
+            settle(RegistryKind::Federal, &declaration("2026-11-20", &[], true), &one(&[], None)).expect("settles");
         let against = |lacking: usize| {
             let after: Counts = all.iter().skip(lacking).map(|area| (*area, 5)).collect();
             let case = LoadFacts {
@@ -254,7 +255,8 @@ mod tests {
     #[test]
     fn one_number_that_a_change_list_adds_does_not_confirm_its_area() {
         let place: Place = "US".parse().expect("a country");
-        let scope = settle(RegistryKind::Federal, &wishes("2026-11-20", &[], true), &one(&[], None)).expect("settles");
+        let scope =
+            settle(RegistryKind::Federal, &declaration("2026-11-20", &[], true), &one(&[], None)).expect("settles");
         let silent = area("907");
         let mut after: Counts = place.areas().map(|area| (area, 5)).collect();
         after.insert(silent, 1);

@@ -159,13 +159,13 @@ impl Imports {
         }
         let lists = read::read(files, how, progress).await?;
         let mut notes = Vec::new();
-        let mut scope = Scope::settle(registry.kind, &asked.wishes, &lists, &mut notes)?;
+        let mut scope = Scope::settle(registry.kind, &asked.declaration, &lists, &mut notes)?;
         let before = registry.active_version().map(|(_, content)| &content.coverage);
         if asked.add && matches!(before, Some(Coverage::Everywhere(_))) {
             scope = scope.widened();
         }
         scope.fits(lists.kind(), asked.add, before)?;
-        let timeline = Timeline::of(&scope, &lists).dated(asked.wishes.list_date.is_some());
+        let timeline = Timeline::of(&scope, &lists).dated(asked.declaration.list_date.is_some());
         Ok(Read { lists, scope, timeline, add: asked.add, notes })
     }
 

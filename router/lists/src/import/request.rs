@@ -6,7 +6,7 @@ use dnc_proto::v1;
 use dnc_read::failure::Invalid;
 use jiff::civil::Date;
 
-use super::scope::Wishes;
+use super::scope::Declaration;
 
 /// Longest mapping, bytes.
 const MAX_MAPPING: usize = 16 << 10;
@@ -21,7 +21,7 @@ pub struct LoadRequest {
     /// The registry's name.
     pub registry: String,
     /// What the files cover, and as of when.
-    pub wishes: Wishes,
+    pub declaration: Declaration,
     /// How to read them, where that is not what the registry's settings say.
     reading: Overrides,
     /// Bad lines to put up with.
@@ -52,11 +52,11 @@ struct Overrides {
 impl LoadRequest {
     /// What a header says, on this UTC date.
     pub fn of(header: v1::ImportHeader, today: Date) -> Result<Self, Invalid> {
-        let wishes = Wishes::of(&header, today)?;
+        let declaration = Declaration::of(&header, today)?;
         let reading = Overrides::of(&header)?;
         Ok(Self {
             registry: header.registry,
-            wishes,
+            declaration,
             reading,
             max_bad_lines: header.max_bad_lines.into(),
             force: header.force,
@@ -69,7 +69,7 @@ impl LoadRequest {
 
     /// What is asked for, in the words of the registry that it is for.
     pub fn within(self, registry: &Registry) -> Result<Self, Invalid> {
-        Ok(Self { wishes: self.wishes.within(registry)?, ..self })
+        Ok(Self { declaration: self.declaration.within(registry)?, ..self })
     }
 
     /// How the files of a registry with these settings are read.
@@ -95,7 +95,7 @@ impl LoadRequest {
             format,
             mapping,
             names: settings.names.clone(),
-            list_date: self.wishes.list_date,
+            list_date: self.declaration.list_date,
             default_country: country,
             national_digits: asked.national_digits.or(settings.national_digits.filter(|_| same_country)),
             csv_column: (!column.is_empty()).then(|| column.to_owned()),

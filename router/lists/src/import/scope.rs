@@ -3,8 +3,8 @@
 //! `fits` says what a load can be made from. Pure. Never inferred from the numbers: a list that happens to hold none of an area still covers
 //! it, and one that is cut off must not pass for a complete list of less.
 
+mod declaration;
 mod fits;
-mod wishes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -19,7 +19,7 @@ use dnc_read::answer::hex;
 use jiff::civil::Date;
 use sha2::{Digest, Sha256};
 
-pub use self::wishes::Wishes;
+pub use self::declaration::Declaration;
 use super::areas::{self, Counts};
 use super::error::Error;
 use super::read::{Entries, Lists, ReadFile};
@@ -51,11 +51,16 @@ pub struct Origin {
 
 impl Scope {
     /// Settles what these lists speak for in a registry of this kind, and notes what the operator should know.
-    pub fn settle(kind: RegistryKind, wishes: &Wishes, lists: &Lists, notes: &mut Vec<String>) -> Result<Self, Error> {
+    pub fn settle(
+        kind: RegistryKind,
+        declaration: &Declaration,
+        lists: &Lists,
+        notes: &mut Vec<String>,
+    ) -> Result<Self, Error> {
         // A federal or state list that speaks for too much makes numbers CLEAR; so it must say for what it speaks.
         let must_declare = matches!(kind, RegistryKind::Federal | RegistryKind::State);
-        let wishes = &*wishes.or_usual(lists);
-        let everywhere = speak_for_everything(wishes, lists, must_declare, notes)?;
+        let declaration = &*declaration.or_usual(lists);
+        let everywhere = speak_for_everything(declaration, lists, must_declare, notes)?;
         // What several full lists make together is as old as the oldest, and what follows from several change lists as new as
         // the newest.
         let joined_date: fn(Date, Date) -> Date = match lists.kind() {
@@ -67,24 +72,24 @@ impl Scope {
         let mut areas: BTreeMap<Area, Origin> = BTreeMap::new();
         for file in &lists.files {
             for list in &file.lists {
-                let date = list_date(wishes, list, must_declare, notes)?;
+                let date = list_date(declaration, list, must_declare, notes)?;
                 let origin = Origin::of(date, file);
                 Origin::join(&mut whole, &origin, joined_date);
                 covers_used |= list.declared.areas.is_empty();
-                for area in declared(wishes, list) {
+                for area in declared(declaration, list) {
                     let mut joined = areas.remove(area);
                     Origin::join(&mut joined, &origin, joined_date);
                     areas.extend(joined.map(|origin| (*area, origin)));
                 }
             }
         }
-        let forgotten = wishes.covers.iter().find(|area| !areas.contains_key(area));
+        let forgotten = declaration.covers.iter().find(|area| !areas.contains_key(area));
         if let Some(area) = forgotten.filter(|_| !covers_used) {
             return Err(Error::Coverage(format!(
                 "area {area} is to be covered, but every file says which areas it covers, and it is none of them"
             )));
         }
-        if let Some(place) = wishes.jurisdiction {
+        if let Some(place) = declaration.jurisdiction {
             if let Some(area) = areas.keys().find(|area| place.excludes(**area)) {
                 return Err(Error::Coverage(format!(
                     "area {area} lies outside of {place}, for which this registry speaks: load its list into a registry of its own"
@@ -185,20 +190,20 @@ fn elsewhere(place: Place, lists: &Lists) -> Option<String> {
 }
 
 /// The areas that a list is for: its own, or those that the operator names.
-fn declared<'a>(wishes: &'a Wishes, list: &'a FileSummary) -> &'a BTreeSet<Area> {
-    if list.declared.areas.is_empty() { &wishes.covers } else { &list.declared.areas }
+fn declared<'a>(declaration: &'a Declaration, list: &'a FileSummary) -> &'a BTreeSet<Area> {
+    if list.declared.areas.is_empty() { &declaration.covers } else { &list.declared.areas }
 }
 
 /// Whether the lists are all there is. Never because of one of several.
 fn speak_for_everything(
-    wishes: &Wishes,
+    declaration: &Declaration,
     lists: &Lists,
     must_declare: bool,
     notes: &mut Vec<String>,
 ) -> Result<bool, Error> {
     let all = || lists.files.iter().flat_map(|file| &file.lists);
     let partial = all().find(|list| !list.declared.areas.is_empty());
-    if wishes.everywhere {
+    if declaration.everywhere {
         return match partial {
             None => Ok(true),
             Some(list) => Err(Error::Coverage(format!(
@@ -207,7 +212,7 @@ fn speak_for_everything(
             ))),
         };
     }
-    let Some(silent) = all().find(|list| declared(wishes, list).is_empty()) else {
+    let Some(silent) = all().find(|list| declared(declaration, list).is_empty()) else {
         return Ok(false);
     };
     if must_declare || lists.kind() == ListKind::Changes {
@@ -227,9 +232,14 @@ fn speak_for_everything(
 }
 
 /// The date of one list. Of two the older one counts: a list must never look fresher than it is.
-fn list_date(wishes: &Wishes, list: &FileSummary, must_declare: bool, notes: &mut Vec<String>) -> Result<Date, Error> {
+fn list_date(
+    declaration: &Declaration,
+    list: &FileSummary,
+    must_declare: bool,
+    notes: &mut Vec<String>,
+) -> Result<Date, Error> {
     let name = &list.name;
-    let date = match (wishes.list_date, list.declared.list_date) {
+    let date = match (declaration.list_date, list.declared.list_date) {
         (Some(given), Some(own)) if given != own => {
             let older = given.min(own);
             notes
@@ -243,10 +253,10 @@ fn list_date(wishes: &Wishes, list: &FileSummary, must_declare: bool, notes: &mu
             )));
         }
         // Changes are no fresher than the last of them.
-        (None, None) => list.times.map_or(wishes.today, |times| times.latest.date().min(wishes.today)),
+        (None, None) => list.times.map_or(declaration.today, |times| times.latest.date().min(declaration.today)),
     };
     // Where it is tomorrow already, a list can be of tomorrow; one of later would never grow old in time.
-    if date > wishes.today.tomorrow().unwrap_or(Date::MAX) {
+    if date > declaration.today.tomorrow().unwrap_or(Date::MAX) {
         return Err(Error::Coverage(format!("{name}: the list is dated in the future, {date}")));
     }
     Ok(date)

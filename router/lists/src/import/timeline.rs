@@ -141,11 +141,11 @@ mod tests {
 
     use super::*;
     use crate::import::areas::Counts;
-    use crate::import::scope::tests::{area, areas_scope, changes, one, settle, wishes};
+    use crate::import::scope::tests::{area, areas_scope, changes, declaration, one, settle};
 
     /// A full list of the ninth for these areas.
     fn full(areas: &[&str]) -> Coverage {
-        let told = wishes("2026-11-09", &[], false);
+        let told = declaration("2026-11-09", &[], false);
         let scope = settle(RegistryKind::Federal, &told, &one(areas, None)).expect("settles");
         scope.coverage(&Counts::new())
     }

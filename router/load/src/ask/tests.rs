@@ -16,9 +16,9 @@ const MINUTE: Duration = Duration::from_secs(60);
 /// Answers of one stream.
 const ANSWERS: usize = 10;
 /// Is never answered.
-const SILENT: Asked = Asked { digits: 1, listed: false };
+const SILENT: Query = Query { digits: 1, listed: false };
 /// Is refused.
-const BAD: Asked = Asked { digits: 2, listed: false };
+const BAD: Query = Query { digits: 2, listed: false };
 
 /// A router that lists odd numbers.
 struct Odd;
@@ -84,11 +84,11 @@ async fn client(way: Way, deadline: Duration) -> Client {
     client
 }
 
-fn numbers() -> impl FnMut() -> Asked {
+fn numbers() -> impl FnMut() -> Query {
     let mut digits = 12_015_550_100;
     move || {
         digits += 1;
-        Asked { digits, listed: digits % 2 == 1 }
+        Query { digits, listed: digits % 2 == 1 }
     }
 }
 

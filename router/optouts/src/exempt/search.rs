@@ -8,7 +8,7 @@ use dnc_read::cluster::can_answer;
 use dnc_read::failure::Invalid;
 
 use super::{Exemptions, ground, shown};
-use crate::suppress::page::{Asked, shards_of};
+use crate::suppress::page::{PageRequest, shards_of};
 use crate::suppress::prefix::{self, Range};
 use crate::suppress::{Error, number};
 
@@ -21,7 +21,7 @@ impl Exemptions {
         tenant: TenantId,
         question: &SearchExemptionsRequest,
     ) -> Result<SearchExemptionsResponse, Error> {
-        let asked = Asked::new(question.limit, &question.cursor, self.limit)?;
+        let asked = PageRequest::new(question.limit, &question.cursor, self.limit)?;
         Invalid::limit("source", &question.source, MAX_TEXT)?;
         let ground = if question.ground.is_empty() { None } else { Some(ground(&question.ground)?) };
         let source = Some(question.source.clone()).filter(|source| !source.is_empty());

@@ -21,7 +21,7 @@ const USUAL_PAGE: u32 = 100;
 const BLOCK: u64 = 10_000;
 
 /// How much of what is found is asked for.
-pub struct Asked<'a> {
+pub struct PageRequest<'a> {
     /// Entries in the page.
     wanted: usize,
     /// Where to go on.
@@ -33,9 +33,9 @@ pub struct Asked<'a> {
 /// What is found, and the cursor for the next page; empty if there is none.
 pub type Found<F> = (Vec<F>, String);
 
-// === impl Asked ===
+// === impl PageRequest ===
 
-impl<'a> Asked<'a> {
+impl<'a> PageRequest<'a> {
     /// A page as a request asks for it, answered in this time.
     pub fn new(limit: u32, cursor: &'a str, time: Duration) -> Result<Self, Invalid> {
         let wanted = match limit {

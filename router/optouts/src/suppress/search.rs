@@ -7,7 +7,7 @@ use dnc_meta_client::Known;
 use dnc_read::failure::Invalid;
 use dnc_read::failure::MAX_ID_BYTES;
 
-use super::page::{Asked, shards_of};
+use super::page::{PageRequest, shards_of};
 use super::target::live;
 use super::{Error, Page, Question, Suppressions, entry, prefix};
 
@@ -79,7 +79,7 @@ impl Suppressions {
     /// A page of what is to be found.
     pub async fn search(&self, tenant: TenantId, question: &Question) -> Result<Page, Error> {
         let indexes = indexes(question)?;
-        let asked = Asked::new(question.limit, &question.cursor, self.limit)?;
+        let asked = PageRequest::new(question.limit, &question.cursor, self.limit)?;
         let known = self.catalog(&[]).await?;
         let registry = match question.registry.as_str() {
             "" => None,

@@ -42,15 +42,15 @@ pub struct Walk<L: Listing = Search> {
     /// When the last answer must be here; none gives each of them `limit`.
     deadline: Option<Instant>,
     limit: Duration,
-    lanes: Vec<Lane<L::Found>>,
-    /// The lanes that have an entry, by the place of their first.
+    cursors: Vec<ShardCursor<L::Found>>,
+    /// The cursors that have an entry, by the place of their first.
     heads: BinaryHeap<Reverse<(Vec<u8>, usize)>>,
-    /// The lanes that have none now but may have more.
+    /// The cursors that have none now but may have more.
     empty: Vec<usize>,
 }
 
 /// One shard's part.
-struct Lane<F> {
+struct ShardCursor<F> {
     shard: ShardId,
     entries: VecDeque<F>,
     after: Option<Vec<u8>>,
@@ -73,10 +73,12 @@ impl<L: Listing> Walk<L> {
         // Numbers are spread by hash, so a shard's share of a page is about even; twice that seldom needs a second question.
         let share = (wanted / count * 2 + 8).min(READ_AHEAD / count).max(1);
         let page = u32::try_from(share).unwrap_or(MAX_PAGE).min(MAX_PAGE);
-        let lanes: Vec<_> =
-            shards.into_iter().map(|shard| Lane { shard, entries: VecDeque::new(), after: after.clone() }).collect();
-        let empty = (0..lanes.len()).collect();
-        Self { cluster, search, page, deadline, limit, lanes, heads: BinaryHeap::new(), empty }
+        let cursors: Vec<_> = shards
+            .into_iter()
+            .map(|shard| ShardCursor { shard, entries: VecDeque::new(), after: after.clone() })
+            .collect();
+        let empty = (0..cursors.len()).collect();
+        Self { cluster, search, page, deadline, limit, cursors, heads: BinaryHeap::new(), empty }
     }
 
     /// The next entry of all shards together.
@@ -85,11 +87,11 @@ impl<L: Listing> Walk<L> {
         let Some(Reverse((_, at))) = self.heads.pop() else {
             return Ok(None);
         };
-        let lane = &mut self.lanes[at];
-        let entry = lane.entries.pop_front().ok_or(Error::Unexpected)?;
-        match lane.entries.front() {
+        let cursor = &mut self.cursors[at];
+        let entry = cursor.entries.pop_front().ok_or(Error::Unexpected)?;
+        match cursor.entries.front() {
             Some(head) => self.heads.push(Reverse((L::place(head).clone(), at))),
-            None if lane.after.is_some() => self.empty.push(at),
+            None if cursor.after.is_some() => self.empty.push(at),
             None => {}
         }
         Ok(Some(entry))
@@ -107,8 +109,8 @@ impl<L: Listing> Walk<L> {
         let questions: Vec<_> = empty
             .into_iter()
             .map(|at| {
-                let lane = &self.lanes[at];
-                (at, lane.shard, self.search.question(lane.after.clone(), self.page))
+                let cursor = &self.cursors[at];
+                (at, cursor.shard, self.search.question(cursor.after.clone(), self.page))
             })
             .collect();
         let cluster = &self.cluster;
@@ -118,18 +120,18 @@ impl<L: Listing> Walk<L> {
             .buffer_unordered(AT_ONCE);
         while let Some((at, answer)) = answers.next().await {
             let (entries, more) = L::answer(answer?).ok_or(Error::Unexpected)?;
-            let lane = &mut self.lanes[at];
+            let cursor = &mut self.cursors[at];
             let last = entries.last().map(|entry| L::place(entry).clone());
             // What is out of order could be left out or shown twice.
             let ascends = entries.is_sorted_by(|one, next| L::place(one) < L::place(next));
             let goes_on =
-                entries.first().is_none_or(|first| lane.after.as_ref().is_none_or(|after| after < L::place(first)));
+                entries.first().is_none_or(|first| cursor.after.as_ref().is_none_or(|after| after < L::place(first)));
             if !ascends || !goes_on || (more && last.is_none()) {
                 return Err(Error::Unexpected);
             }
-            lane.after = last.filter(|_| more);
-            lane.entries = entries.into();
-            if let Some(head) = lane.entries.front() {
+            cursor.after = last.filter(|_| more);
+            cursor.entries = entries.into();
+            if let Some(head) = cursor.entries.front() {
                 self.heads.push(Reverse((L::place(head).clone(), at)));
             }
         }

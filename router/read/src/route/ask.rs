@@ -182,7 +182,7 @@ impl ShardClient {
     /// Of each shard's replicas the leader under its lease, or a majority.
     fn first_wave(&self, reads: &[ShardRead<'_>]) -> Wave {
         let turn = self.inner.nodes.turn();
-        let nodes = self.inner.nodes.sight();
+        let nodes = self.inner.nodes.snapshot();
         let mut wave = Wave::new();
         for (index, read) in reads.iter().enumerate() {
             let candidates = nodes.candidates(read.shard(), read.hosts().placed);

@@ -234,7 +234,7 @@ impl Nodes {
     }
 
     /// What is known of them at this moment. Nobody can note anything before it is dropped.
-    pub fn sight(&self) -> NodeSnapshot<'_> {
+    pub fn snapshot(&self) -> NodeSnapshot<'_> {
         let (leaders, suspects, lame) = (self.leaders.read(), self.suspects.read(), self.lame.read());
         NodeSnapshot { leaders, suspects, lame, now: Instant::now() }
     }
@@ -343,8 +343,8 @@ mod tests {
         let nodes = Nodes::new(tcp(&Tls::clear()));
         nodes.suspect_replica(ShardId(1), 2);
         let suspects = |shard| -> Vec<NodeId> {
-            let sight = nodes.sight();
-            let candidates = sight.candidates(ShardId(shard), &[1, 2, 3]);
+            let snapshot = nodes.snapshot();
+            let candidates = snapshot.candidates(ShardId(shard), &[1, 2, 3]);
             candidates.filter(|candidate| candidate.health != Health::Well).map(|candidate| candidate.node).collect()
         };
         assert_eq!((suspects(1), suspects(0)), (vec![2], vec![]));

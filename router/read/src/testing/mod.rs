@@ -1,12 +1,12 @@
 //! A cluster that answers, refuses and fails on demand: one catalog, shards as plain maps, no network.
 //!
 //! Here is the [`Fake`], and how it answers as a [`Cluster`]. A test makes one by what is in `catalog`,
-//! says by `said` how it answers and by `faults` what fails, and looks by `seen` at what came of it.
+//! says by `responses` how it answers and by `faults` what fails, and looks by `seen` at what came of it.
 
 mod catalog;
 mod faults;
 mod live;
-mod said;
+mod responses;
 mod seen;
 mod shards;
 mod voters;
@@ -27,8 +27,8 @@ use tokio::time::Instant;
 
 use self::faults::Faults;
 pub use self::faults::{Lost, Written};
-use self::said::Said;
-pub use self::said::{clear, clocks_of_nodes, listed, number};
+use self::responses::Responses;
+pub use self::responses::{clear, clocks_of_nodes, listed, number};
 use self::seen::Seen;
 use self::shards::Shards;
 use self::voters::Voters;
@@ -51,7 +51,7 @@ pub struct Fake {
 struct State {
     catalog: Catalog,
     shards: Shards,
-    said: Said,
+    responses: Responses,
     faults: Faults,
     seen: Seen,
     voters: Voters,
@@ -79,7 +79,7 @@ impl Cluster for Fake {
         let judgements = if state.faults.no_judgements {
             Judgements::default()
         } else {
-            numbers.iter().map(|number| state.said.judgement(*number)).collect()
+            numbers.iter().map(|number| state.responses.judgement(*number)).collect()
         };
         Checked { view, judgements }
     }
@@ -106,7 +106,7 @@ impl Cluster for Fake {
         }
         let mut answer = state.shards.answer(shard, query).ok_or(QueryError::NoAnswer(shard))?;
         if let ShardAnswer::Live(counts) = &mut answer {
-            counts.extend(state.said.live.iter().copied());
+            counts.extend(state.responses.live.iter().copied());
         }
         Ok(answer)
     }
@@ -130,11 +130,11 @@ impl Cluster for Fake {
     }
 
     async fn replicas(&self, _deadline: Instant) -> Vec<NodeReplicas> {
-        self.state.lock().said.replicas.clone()
+        self.state.lock().responses.replicas.clone()
     }
 
     async fn warm(&self, _shards: Vec<u32>, _deadline: Instant) -> Vec<NodeWarmed> {
-        self.state.lock().said.warmed.clone()
+        self.state.lock().responses.warmed.clone()
     }
 
     async fn barrier(&self, revision: u64, _deadline: Instant) -> Result<(), BarrierError> {

@@ -6,7 +6,7 @@ use dnc_proto::{PackedRequest, PreparedResponse, v1};
 use dnc_read::failure::{Invalid, MAX_ID_BYTES};
 use tonic::{Request, Response, Status};
 
-use super::single::Asked;
+use super::single::SingleCheck;
 use super::{bulk, named, packed, status, tenant};
 use crate::api::caller::{self, Caller};
 use crate::api::state::State;
@@ -22,7 +22,7 @@ impl CheckService for Service {
         let deadline = caller::deadline(request.metadata(), self.0.checks.deadline());
         let request_id = caller::grpc_request_id(request.metadata());
         let tenant = tenant(&self.0, request.metadata())?;
-        let asked = Asked::read(tenant, request_id, request.into_inner()).map_err(|why| status(&why))?;
+        let asked = SingleCheck::read(tenant, request_id, request.into_inner()).map_err(|why| status(&why))?;
         let answer = self.0.checks.one(&asked.caller, asked.number, deadline).await;
         Ok(named(answer.into_prepared(&asked.correlation_id), &asked.caller.request_id))
     }

@@ -25,7 +25,7 @@ use crate::telemetry::Api;
 const SOON: Duration = Duration::from_millis(50);
 
 /// Who asks about which number.
-pub(super) struct Asked {
+pub(super) struct SingleCheck {
     pub caller: Caller,
     pub number: PhoneNumber,
     pub correlation_id: String,
@@ -34,20 +34,20 @@ pub(super) struct Asked {
 /// A call that is to be judged.
 pub(super) struct Single {
     call: Admitted,
-    asked: Asked,
+    asked: SingleCheck,
 }
 
-// === impl Asked ===
+// === impl SingleCheck ===
 
-impl Asked {
+impl SingleCheck {
     /// Reads a request whose fields are all as they should be.
-    pub fn read(tenant: TenantId, request_id: String, request: v1::CheckRequest) -> Result<Asked, Invalid> {
+    pub fn read(tenant: TenantId, request_id: String, request: v1::CheckRequest) -> Result<SingleCheck, Invalid> {
         Invalid::limit("correlation_id", &request.correlation_id, MAX_ID_BYTES)?;
         let number = PhoneNumber::parse(&request.phone_number)
             .map_err(|error| Invalid::new("phone_number", answer::invalid_number(error).message))?;
         let asker = caller::asker(tenant, request.brand, request.campaign)?;
         let caller = Caller::new(Api::Grpc, request_id, asker, request.call_id, request.checked_by)?;
-        Ok(Asked { caller, number, correlation_id: request.correlation_id })
+        Ok(SingleCheck { caller, number, correlation_id: request.correlation_id })
     }
 }
 
@@ -108,13 +108,13 @@ impl Single {
     #[allow(clippy::result_large_err)] // tonic's own error type.
     pub fn read(mut call: Admitted, request: v1::CheckRequest, usual: Duration) -> Result<Single, Status> {
         let request_id = std::mem::take(&mut call.request_id);
-        let asked = Asked::read(call.tenant, request_id, request).map_err(|why| status(&why))?;
+        let asked = SingleCheck::read(call.tenant, request_id, request).map_err(|why| status(&why))?;
         call.time = rounded(call.time, usual);
         Ok(Single { call, asked })
     }
 
     fn answered(self, answer: answer::Answer) -> Answer<Permit> {
-        let Asked { caller, correlation_id, .. } = self.asked;
+        let SingleCheck { caller, correlation_id, .. } = self.asked;
         let told = EncodedReply::new(caller.request_id, &answer.into_prepared(&correlation_id));
         self.call.answered(Ok(told))
     }

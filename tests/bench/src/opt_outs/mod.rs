@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use dnc_core::generate::{NationalList, Random};
 use dnc_core::number::PhoneNumber;
-use dnc_load::Asked;
+use dnc_load::Query;
 use dnc_tests::cluster::Size;
 
 use crate::args::OptOutsArgs;
@@ -177,7 +177,7 @@ async fn search(entries: &Entries, by: By) -> Result<f64> {
 }
 
 /// Processor time of each of these numbers when they are checked, microseconds.
-async fn checks(ours: &Ours, asked: Vec<Asked>) -> Result<f64> {
+async fn checks(ours: &Ours, asked: Vec<Query>) -> Result<f64> {
     let before = ours.busy()?;
     let rate = ours.ask(How::Packed(BULK), &mut Drawn::of(asked), WINDOW).await?;
     let busy = ours.busy()? - before;
@@ -195,13 +195,13 @@ impl Numbers<'_> {
         new
     }
 
-    fn entered(&self, kind: Kind) -> Vec<Asked> {
-        self.entered.iter().map(|number| Asked { digits: number.to_u64(), listed: kind == Kind::OptOuts }).collect()
+    fn entered(&self, kind: Kind) -> Vec<Query> {
+        self.entered.iter().map(|number| Query { digits: number.to_u64(), listed: kind == Kind::OptOuts }).collect()
     }
 
-    fn others(&self) -> Vec<Asked> {
+    fn others(&self) -> Vec<Query> {
         let mut random = Random::for_worker(SEED, 1);
-        (0..ASKED).map(|_| Asked { digits: self.list.miss(&mut random).to_u64(), listed: false }).collect()
+        (0..ASKED).map(|_| Query { digits: self.list.miss(&mut random).to_u64(), listed: false }).collect()
     }
 }
 

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use dnc_load::{Asked, Caller, Tally, dial};
+use dnc_load::{Caller, Query, Tally, dial};
 use dnc_tls::{Connection, Protocol};
 use futures::future::try_join_all;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -57,7 +57,7 @@ pub async fn ask(
 }
 
 /// Writes a request; how many of its numbers are listed.
-fn write_body(body: &mut String, asked: &[Asked]) -> usize {
+fn write_body(body: &mut String, asked: &[Query]) -> usize {
     body.clear();
     body.push_str("{\"phone_numbers\":[");
     for (at, one) in asked.iter().enumerate() {

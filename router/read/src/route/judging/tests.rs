@@ -129,15 +129,15 @@ fn findings(known: &Known) -> Findings {
 }
 
 /// Numbers with their positions, and what is known of them.
-struct Asked<'a> {
+struct ShardNumbers<'a> {
     known: &'a [Known],
     numbers: Vec<PhoneNumber>,
     positions: Vec<u32>,
 }
 
-impl<'a> Asked<'a> {
-    fn of(known: &'a [Known], first: u32) -> Asked<'a> {
-        Asked {
+impl<'a> ShardNumbers<'a> {
+    fn of(known: &'a [Known], first: u32) -> ShardNumbers<'a> {
+        ShardNumbers {
             known,
             numbers: known.iter().map(|known| known.number).collect(),
             positions: (first..).take(known.len()).collect(),
@@ -199,7 +199,7 @@ proptest! {
         let cache = JudgementCache::new(view(), TODAY);
         let asker = Asker::tenant(if small { SMALL } else { DEFAULT_TENANT_ID });
         let (first, second) = all.split_at(all.len() / 2);
-        let (first, second) = (Asked::of(first, 0), Asked::of(second, u32::try_from(first.len()).expect("few")));
+        let (first, second) = (ShardNumbers::of(first, 0), ShardNumbers::of(second, u32::try_from(first.len()).expect("few")));
         let reads = [first.settled(), if settles { second.settled() } else { second.read() }];
         // The second time all that can be is found in the cache.
         for _ in 0..2 {
@@ -229,7 +229,7 @@ fn areas_of_one_list_share_a_judgement() {
         exempt: None,
     };
     let all: Vec<Known> = (201..=209).map(|area| known(area, area % 2 == 0)).collect();
-    let asked = Asked::of(&all, 0);
+    let asked = ShardNumbers::of(&all, 0);
     let asker = Asker::tenant(DEFAULT_TENANT_ID);
     let judged = judge_all(all.len(), &asker, &cache, &[asked.settled()], Now { today: TODAY, ms: 5 });
     let verdicts: Vec<Verdict> = judged.distinct().iter().map(|judged| judged.verdict()).collect();

@@ -18,7 +18,7 @@ const MAX_COVERS: usize = 2_000;
 
 /// What the operator says.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Wishes {
+pub struct Declaration {
     /// The list's own date, where files do not name an older one.
     pub list_date: Option<Date>,
     /// Areas of the files that do not say which.
@@ -35,9 +35,9 @@ pub struct Wishes {
     pub today: Date,
 }
 
-// === impl Wishes ===
+// === impl Declaration ===
 
-impl Wishes {
+impl Declaration {
     /// What a header says.
     pub fn of(header: &v1::ImportHeader, today: Date) -> Result<Self, Invalid> {
         let list_date = match header.list_date.as_str() {

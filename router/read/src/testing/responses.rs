@@ -14,7 +14,7 @@ use crate::route::{NodeReplicas, NodeWarmed};
 
 /// All that it was told.
 #[derive(Default)]
-pub struct Said {
+pub struct Responses {
     judgements: HashMap<PhoneNumber, Judgement>,
     /// Live suppressions of every shard, beside those that it has.
     pub live: Vec<(RegistryId, TenantId, u64)>,
@@ -76,9 +76,9 @@ pub fn clocks_of_nodes<const N: usize>(clocks: [Option<u64>; N]) -> Vec<NodeRepl
         .collect()
 }
 
-// === impl Said ===
+// === impl Responses ===
 
-impl Said {
+impl Responses {
     /// How a number is judged; without a word, not at all.
     pub fn judgement(&self, number: PhoneNumber) -> Judgement {
         self.judgements.get(&number).cloned().unwrap_or_else(Judgement::unavailable)
@@ -90,21 +90,21 @@ impl Said {
 impl Fake {
     /// Judges a number like this.
     pub fn judge(&self, number: PhoneNumber, judgement: Judgement) {
-        self.state.lock().said.judgements.insert(number, judgement);
+        self.state.lock().responses.judgements.insert(number, judgement);
     }
 
     /// Every shard has so many live suppressions of a tenant in a registry.
     pub fn live(&self, registry: RegistryId, tenant: TenantId, count: u64) {
-        self.state.lock().said.live.push((registry, tenant, count));
+        self.state.lock().responses.live.push((registry, tenant, count));
     }
 
     /// Nodes say this of their replicas.
     pub fn stand(&self, replicas: Vec<NodeReplicas>) {
-        self.state.lock().said.replicas = replicas;
+        self.state.lock().responses.replicas = replicas;
     }
 
     /// Nodes say this when they are warmed.
     pub fn warms(&self, warmed: Vec<NodeWarmed>) {
-        self.state.lock().said.warmed = warmed;
+        self.state.lock().responses.warmed = warmed;
     }
 }

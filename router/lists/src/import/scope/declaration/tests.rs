@@ -25,8 +25,8 @@ fn said(covers: &[&str], covers_everywhere: bool) -> v1::ImportHeader {
     v1::ImportHeader { list_date: "2026-11-09".into(), covers, covers_everywhere, ..v1::ImportHeader::default() }
 }
 
-fn wishes(registry: &Registry, header: &v1::ImportHeader) -> Result<Wishes, Invalid> {
-    Wishes::of(header, date(2026, 11, 21))?.within(registry)
+fn declaration(registry: &Registry, header: &v1::ImportHeader) -> Result<Declaration, Invalid> {
+    Declaration::of(header, date(2026, 11, 21))?.within(registry)
 }
 
 /// What a list that names these areas covers, and what is noted.
@@ -36,13 +36,13 @@ fn covered(
     areas: &[&str],
     numbers: &[&str],
 ) -> Result<(Option<usize>, Vec<String>), String> {
-    let wishes = wishes(registry, header).map_err(|why| why.to_string())?;
+    let declaration = declaration(registry, header).map_err(|why| why.to_string())?;
     let mut blocks = BlockSetBuilder::new();
     numbers.iter().for_each(|number| blocks.insert(number.parse().expect("a number")).expect("few"));
     let mut lists = lists(vec![("a.txt", vec![list("a.txt", areas, None)])]);
     lists.entries = Entries::Full(blocks.into_sorted());
     let mut notes = Vec::new();
-    let scope = Scope::settle(registry.kind, &wishes, &lists, &mut notes);
+    let scope = Scope::settle(registry.kind, &declaration, &lists, &mut notes);
     match scope.map(|scope| scope.coverage(&Counts::new())) {
         Ok(Coverage::Everywhere(_)) => Ok((None, notes)),
         Ok(Coverage::Areas(areas)) => Ok((Some(areas.len()), notes)),
@@ -122,6 +122,6 @@ fn what_is_set_for_a_registrys_files_counts_where_nothing_else_is_said() {
 fn a_text_that_names_no_area_is_refused_by_field() {
     let federal = registry(RegistryKind::Federal, "US", None);
     for text in ["XX", "Texas", "20", ""] {
-        assert_eq!(wishes(&federal, &said(&[text], false)).expect_err("no area").field, "covers", "{text}");
+        assert_eq!(declaration(&federal, &said(&[text], false)).expect_err("no area").field, "covers", "{text}");
     }
 }
