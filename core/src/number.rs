@@ -137,7 +137,20 @@ impl PhoneNumber {
     /// leading `+` and 7 to 15 digits. Spaces, dots, hyphens, slashes and parentheses may stand between the digits, and
     /// `tel:` in front; characters that nobody sees do not count. What can be read in two ways (a trunk prefix in
     /// parentheses, a country code without its plus) is refused: a check of the wrong number would come back clear.
+    #[inline]
     pub fn parse(text: &str) -> Result<Self, NumberError> {
+        Self::parse_nanp_e164(text.as_bytes()).map_or_else(|| Self::parse_any(text), Ok)
+    }
+
+    /// What [`Self::parse`] reads from `+1` and ten digits, which is what programs send; none for any other text.
+    #[inline]
+    pub fn parse_nanp_e164(bytes: &[u8]) -> Option<Self> {
+        let digits: &[u8; 10] = bytes.strip_prefix(b"+1")?.try_into().ok()?;
+        let next = |value: u64, byte: &u8| Some(value * 10 + u64::from(char::from(*byte).to_digit(10)?));
+        Self::strict_nanp(digits.iter().try_fold(0, next)?).ok()
+    }
+
+    fn parse_any(text: &str) -> Result<Self, NumberError> {
         if text.len() > MAX_QUERY_CHARS && text.chars().nth(MAX_QUERY_CHARS).is_some() {
             return Err(NumberError::TooLong);
         }
@@ -239,14 +252,12 @@ impl PhoneNumber {
     /// The number as it is displayed, for those who write many.
     #[inline]
     pub fn text(self) -> NumberText {
-        let mut text = [b'+'; 1 + MAX_DIGITS as usize];
-        let (mut begin, mut rest) = (text.len(), self.0);
-        while rest > 0 {
-            begin -= 1;
-            text[begin] = b'0' + (rest % 10) as u8;
-            rest /= 10;
-        }
-        NumberText { text, begin: begin - 1 }
+        let [high, low] = [self.0 / 100_000_000, self.0 % 100_000_000].map(|half| u128::from(eight_digits(half)));
+        let digits = high | low << 64;
+        // The sign takes the place of the last leading zero. There is one: a number has fifteen digits at most.
+        let begin = digits.trailing_zeros() as usize / 8 - 1;
+        let sign = u128::from(b'0' ^ b'+') << (8 * begin);
+        NumberText { text: (digits ^ u128::from_le_bytes([b'0'; 16]) ^ sign).to_le_bytes(), begin }
     }
 
     /// The block that holds this number: all of its digits but the last four.
@@ -325,8 +336,24 @@ impl NumberText {
     /// The plus sign and the digits.
     #[inline]
     pub fn as_str(&self) -> &str {
-        std::str::from_utf8(&self.text[self.begin..]).unwrap_or_default()
+        std::str::from_utf8(self.as_bytes()).unwrap_or_default()
     }
+
+    /// The same, without a look at whether it is UTF-8.
+    #[inline]
+    pub fn as_bytes(&self) -> &[u8] {
+        &self.text[self.begin..]
+    }
+}
+
+/// The digits of a value below 10^8, the first in the lowest byte. Each step halves all groups of digits by one multiplication.
+#[inline]
+fn eight_digits(value: u64) -> u64 {
+    let fours = (value / 10_000) | ((value % 10_000) << 32);
+    let hundreds = ((fours * 10_486) >> 20) & 0x0000_007f_0000_007f;
+    let twos = hundreds | ((fours - hundreds * 100) << 16);
+    let tens = ((twos * 103) >> 10) & 0x000f_000f_000f_000f;
+    tens | ((twos - tens * 10) << 8)
 }
 
 impl fmt::Debug for PhoneNumber {

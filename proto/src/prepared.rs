@@ -33,15 +33,15 @@ impl Preparing {
 
     /// Writes the answer to one of them behind what is there: what its judgement says, encoded, its number in E.164, and the caller's own
     /// word for the request.
-    pub fn write(&self, judgement: &[u8], phone_number: &str, correlation_id: &str, buffer: &mut Vec<u8>) {
+    pub fn write(&self, judgement: &[u8], phone_number: impl AsRef<[u8]>, correlation_id: &str, buffer: &mut Vec<u8>) {
         buffer.extend_from_slice(judgement);
         buffer.extend_from_slice(&self.judged);
         // The fields of `CheckResponse`, without one of these being made: that would allocate each text.
-        for (field, text) in [(1, phone_number), (9, correlation_id)] {
+        for (field, text) in [(1, phone_number.as_ref()), (9, correlation_id.as_bytes())] {
             if !text.is_empty() {
                 encoding::encode_key(field, WireType::LengthDelimited, buffer);
                 encoding::encode_varint(text.len() as u64, buffer);
-                buffer.extend_from_slice(text.as_bytes());
+                buffer.extend_from_slice(text);
             }
         }
     }

@@ -182,3 +182,21 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn every_group_of_digits_is_written_in_every_place() {
+    for (first, group) in (7..15).flat_map(|zeros| (0..10_000).map(move |group| (4 * 10_u64.pow(zeros), group))) {
+        let digits = first + group * 1_000_100_010_001 % (first / 4);
+        assert_eq!(PhoneNumber::from_u64(digits).expect("a number").text().as_str(), format!("+{digits}"));
+    }
+}
+
+#[test]
+fn e164_is_read_as_it_is_behind_a_space() {
+    for (at, byte) in (0..12).flat_map(|at| (0..128).map(move |byte| (at, byte))) {
+        let mut text = *b"+12015550100";
+        text[at] = byte;
+        let text = str::from_utf8(&text).expect("ASCII");
+        assert_eq!(parsed(text).ok(), parsed(&format!(" {text}")).ok(), "{text:?}");
+    }
+}

@@ -67,7 +67,7 @@ impl Answer {
 
     /// Writes the same behind what is there, for one of several numbers that were judged together.
     pub fn write(&self, correlation_id: &str, together: &Preparing, buffer: &mut Vec<u8>) {
-        together.write(self.judged.encoded(), self.number.text().as_str(), correlation_id, buffer);
+        together.write(self.judged.encoded(), self.number.text().as_bytes(), correlation_id, buffer);
     }
 }
 

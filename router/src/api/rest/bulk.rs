@@ -2,7 +2,6 @@
 //! share it: it is written once, and copied for each, which makes bulks 3.7 times as fast.
 
 use std::collections::HashMap;
-use std::fmt::Write;
 use std::sync::Arc;
 
 use dnc_core::verdict::Verdict;
@@ -18,6 +17,8 @@ use crate::api::checks::Judged;
 /// How the whole begins, and how the answer for each number.
 const WHOLE: &str = r#"{"results":["#;
 const EACH: &str = r#"{"phone_number":""#;
+/// Room for the answer for a number with the evidence of one list: a buffer that grows is copied each time.
+const USUAL_BYTES: usize = 448;
 
 /// The answer to a bulk check.
 #[derive(Serialize, ToSchema)]
@@ -40,27 +41,30 @@ pub struct BulkShown<'a> {
 }
 
 /// A [`BulkShown`] of what was judged of these texts, written.
-pub fn write(judged: &Judged, texts: &[String], call_id: &str) -> String {
-    let mut json = WHOLE.to_owned();
+pub fn write(judged: &Judged, texts: &[String], call_id: &str) -> Vec<u8> {
+    let mut json = Vec::with_capacity(texts.len() * USUAL_BYTES);
+    json.extend_from_slice(WHOLE.as_bytes());
     let (mut clear, mut unknown, mut errors) = (0, 0, 0);
     // What follows the number in all answers that share a judgement, by where that is.
     let mut ends: HashMap<_, String, FixedState> = HashMap::default();
     for (at, (item, text)) in judged.items.iter().zip(texts).enumerate() {
         if at > 0 {
-            json.push(',');
+            json.push(b',');
         }
         match item {
             Ok(answer) => {
                 clear += usize::from(answer.verdict() == Verdict::Clear);
                 unknown += usize::from(matches!(answer.verdict(), Verdict::Unknown(_)));
                 let end = ends.entry(Arc::as_ptr(&answer.judged)).or_insert_with(|| end_of(answer));
-                write!(json, "{EACH}{}{end}", answer.number).expect("there is room in a text");
+                json.extend_from_slice(EACH.as_bytes());
+                json.extend_from_slice(answer.number.text().as_bytes());
+                json.extend_from_slice(end.as_bytes());
             }
             Err(why) => {
                 errors += 1;
                 let (why, none) = (invalid_number(*why), String::new());
                 let answer = malformed(text, why, none, judged.revision, judged.checked_at);
-                json.push_str(&plain(&CheckAnswer::of(&answer)));
+                json.extend_from_slice(plain(&CheckAnswer::of(&answer)).as_bytes());
             }
         }
     }
@@ -74,7 +78,7 @@ pub fn write(judged: &Judged, texts: &[String], call_id: &str) -> String {
         checked_at: judged.checked_at,
         call_id,
     });
-    json.push_str(around.strip_prefix(WHOLE).expect("the results come first"));
+    json.extend_from_slice(around.strip_prefix(WHOLE).expect("the results come first").as_bytes());
     json
 }
 
@@ -130,6 +134,6 @@ mod tests {
             checked_at,
             call_id: "a \"call\"",
         };
-        assert_eq!(write(&judged, &texts, whole.call_id), plain(&whole));
+        assert_eq!(String::from_utf8_lossy(&write(&judged, &texts, whole.call_id)), plain(&whole));
     }
 }

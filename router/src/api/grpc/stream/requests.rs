@@ -82,7 +82,7 @@ fn only_number(message: &[u8]) -> Option<PhoneNumber> {
     match message {
         // No length above 127 takes one byte.
         [NUMBER, length @ ..=0x7f, text @ ..] if text.len() == usize::from(*length) => {
-            PhoneNumber::parse(std::str::from_utf8(text).ok()?).ok()
+            PhoneNumber::parse_nanp_e164(text).or_else(|| PhoneNumber::parse(std::str::from_utf8(text).ok()?).ok())
         }
         _ => None,
     }
