@@ -19,7 +19,7 @@ SEED ?= 1
 MINUTES ?= 1
 SEEDS ?= 3
 
-.PHONY: help setup areas build tools demo test api-test client-test test-helm test-dashboards test-chart image compose-up test-image test-kubernetes lint deny bench bench-compare flame bench-growth bench-opt-outs bench-national instructions sim chaos chaos-smoke chaos-mutants nightly ci
+.PHONY: help setup areas build tools demo test api-test client-test test-helm test-dashboards test-chart image compose-up test-image test-kubernetes lint deny bench bench-compare flame bench-growth bench-opt-outs bench-exemptions bench-scaling bench-national instructions sim chaos chaos-smoke chaos-mutants nightly ci
 
 help:        ## say what there is
 	@grep -E '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/:.*## +/\t/' | expand -t 18
@@ -100,8 +100,15 @@ flame: tools ## flame graphs of a cluster under load, into docs/; needs root. WO
 bench-growth: tools ## what a check, a number and an import cost with ever more numbers and nodes, into docs/capacity.md. Quarter of an hour
 	DNC_TESTS_BINARY=$(DNC) $(BENCH) growth --json docs/growth.json --svg docs/growth.svg --markdown docs/capacity.md
 
-bench-opt-outs: tools ## what opt-outs cost with ever more of them, into docs/capacity.md. Four minutes to a million, and long to the ten that it goes to; SIZES=100000,1000000 to choose
+bench-opt-outs: tools ## what opt-outs cost with ever more of them, into docs/capacity.md. Quarter of an hour; SIZES=100000,1000000 to choose
 	DNC_TESTS_BINARY=$(DNC) $(BENCH) opt-outs $(if $(SIZES),--sizes $(SIZES)) --svg docs/opt-outs.svg --markdown docs/capacity.md
+
+bench-exemptions: tools ## the same for exemptions
+	DNC_TESTS_BINARY=$(DNC) $(BENCH) opt-outs --kind exemptions $(if $(SIZES),--sizes $(SIZES)) --markdown docs/capacity.md
+
+bench-scaling: tools ## what a second core, node and router bring, into docs/capacity.md; needs root
+	@deploy/setup.sh --chaos
+	DNC_TESTS_BINARY=$(DNC) $(BENCH) scaling --markdown docs/capacity.md
 
 bench-national: tools ## the whole national registry on three replicas, into docs/performance.md. Takes 20 GB of disk for some minutes
 	DNC_TESTS_BINARY=$(DNC) $(BENCH) national --markdown docs/performance.md

@@ -47,7 +47,7 @@ fn gauge(node: NodeId, name: &'static str, value: f64) {
 }
 
 /// All gauges with their values.
-fn told(hosting: &Hosting, cache: &CatalogCache) -> [(&'static str, f64); 14] {
+fn told(hosting: &Hosting, cache: &CatalogCache) -> [(&'static str, f64); 15] {
     let replicas = hosting.all();
     let sizes: Vec<_> = replicas.iter().map(|replica| replica.shard.size()).collect();
     let sum = |of: fn(&crate::shard::Size) -> u64| sizes.iter().map(of).sum::<u64>() as f64;
@@ -63,6 +63,7 @@ fn told(hosting: &Hosting, cache: &CatalogCache) -> [(&'static str, f64); 14] {
         ("dnc_node_replicas_resident", resident as f64),
         ("dnc_node_replicas_failed", hosting.failed().len() as f64),
         ("dnc_node_suppressions", sum(|size| size.suppressions)),
+        ("dnc_node_exemptions", sum(|size| size.exemptions)),
         ("dnc_node_resident_bytes", sum(|size| size.resident_bytes)),
         ("dnc_node_resident_numbers", sum(|size| size.resident_numbers)),
         ("dnc_node_filter_numbers", sum(|size| size.filter.numbers)),

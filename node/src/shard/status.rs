@@ -13,6 +13,8 @@ use super::{Shard, ShardError, scan_from, scan_uncached, tables};
 pub struct Size {
     /// Suppressions that stand.
     pub suppressions: u64,
+    /// Exemptions that stand.
+    pub exemptions: u64,
     /// Resident blocks; those that versions share count for each.
     pub resident_blocks: u64,
     /// Their bytes.
@@ -46,8 +48,10 @@ impl Shard {
     /// How much this replica holds.
     pub fn size(&self) -> Size {
         let (resident_blocks, resident_bytes, resident_numbers) = self.versions.size();
+        let Warmed { suppressions, exemptions, .. } = self.warm().unwrap_or_default();
         Size {
-            suppressions: self.warm().map_or(0, |held| held.suppressions),
+            suppressions,
+            exemptions,
             resident_blocks,
             resident_bytes,
             resident_numbers,

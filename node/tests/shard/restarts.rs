@@ -1,11 +1,14 @@
 //! What a replica knows after its process has ended and begun again.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
+use dnc_consensus::{Keyspace, LogPosition, Machine, MachineError, Transition};
 use dnc_core::command::{Changed, ShardCommand, ShardRefusal, ShardReply};
-use dnc_core::ids::VersionId;
+use dnc_core::ids::{ShardId, VersionId};
+use dnc_node::shard::Shard;
 
-use crate::common::Lone;
+use crate::common::{LIMIT, Lone};
 use crate::making::{
     FEDERAL, exemption, grant, number, numbers, prune, release, revoke, seal, stage, suppress, suppressed, view,
 };
@@ -93,5 +96,40 @@ async fn a_barrier_is_known_as_soon_as_it_is_written_and_after_a_restart() {
     let lone = Lone::start(folder.path()).await;
     assert_eq!(lone.shard.barrier(), 9);
     assert_eq!(lone.shard.seal_of(FEDERAL, VersionId(1)), None);
+    lone.stop().await;
+}
+
+/// Stores each command as a key.
+struct RawKeys;
+
+impl Machine for RawKeys {
+    fn load(&self, _: &Keyspace) -> Result<(), MachineError> {
+        Ok(())
+    }
+
+    fn apply(&self, command: &[u8], tx: &mut Transition<'_>) -> Result<Vec<u8>, MachineError> {
+        tx.put(command, &[]);
+        Ok(Vec::new())
+    }
+
+    fn appended(&self, _: LogPosition, _: &[u8]) {}
+
+    fn truncated(&self, _: u64) {}
+
+    fn applied(&self, _: LogPosition) {}
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_copy_that_release_0_1_kept_for_checks_is_in_no_checksum_and_goes_with_the_first_change() {
+    let folder = tempfile::tempdir().expect("folder");
+    let copy = [b"n".as_slice(), &number(1).to_u64().to_be_bytes()].concat();
+    let lone = Lone::start_with(folder.path(), Shard::new(ShardId(0), 1), Arc::new(RawKeys)).await;
+    lone.group.write(copy.clone(), LIMIT).await.expect("written");
+    lone.stop().await;
+    let lone = Lone::start(folder.path()).await;
+    let stored = || lone.group.keyspace().have(&[copy.clone(), b"n".to_vec()]).expect("reads");
+    assert_eq!((stored(), lone.shard.checksum().expect("checksum")), (vec![true, false], 0));
+    lone.write(suppress(2, 2)).await;
+    assert_eq!(stored(), [false, true]);
     lone.stop().await;
 }

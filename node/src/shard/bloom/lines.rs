@@ -34,6 +34,10 @@ impl Lines {
 
     /// Puts a number in. Whether it seemed to be there before.
     pub fn insert(&self, number: PhoneNumber) -> bool {
+        // Each number is put in twice, and a look is cheaper than eight atomic writes.
+        if self.contains(number) {
+            return true;
+        }
         let place = self.place(number);
         let set = |(word, bit): (&AtomicU64, u64)| word.fetch_or(bit, Ordering::Release) & bit != 0;
         self.0[place.line].0.iter().zip(place.bits).map(set).fold(true, |all, one| all & one)
@@ -49,9 +53,10 @@ impl Lines {
     #[inline]
     pub fn contains(&self, number: PhoneNumber) -> bool {
         let place = self.place(number);
-        let missing = |(word, bit): (&AtomicU64, u64)| !word.load(Ordering::Acquire) & bit;
-        // All words are looked at: they are there with the first one, and a wrong guess of the processor costs more.
-        self.0[place.line].0.iter().zip(place.bits).map(missing).fold(0, |any, one| any | one) == 0
+        let line = &self.0[place.line].0;
+        let missing = |word: usize| !line[word].load(Ordering::Acquire) & place.bits[word];
+        // Three words rule out 49 of 50 other numbers, so that the processor seldom guesses this branch wrong.
+        missing(0) | missing(1) | missing(2) == 0 && (3..WORDS).all(|word| missing(word) == 0)
     }
 
     /// The share of other numbers that gets through once so many are in.

@@ -1,8 +1,8 @@
-//! The bloom filter in front of the records: it turns nearly every miss into no read.
+//! The bloom filter in front of the live index and the records: it spares nearly every miss their look-up.
 //!
 //! It never says no for a number that has suppressions or exemptions. Numbers are put in together with their records
-//! ([`Bloom::around`]); released ones stay in and cost a read. It grows in the background, as a rule before one miss in
-//! 10,000 costs a read after all, and while it does, both sizes take every new number.
+//! ([`Bloom::around`]); released ones stay in and cost a look-up. It grows in the background, as a rule before one miss in
+//! 10,000 costs one after all, and while it does, both sizes take every new number.
 
 mod lines;
 

@@ -1,5 +1,5 @@
 //! Room for entries of bulks on their way to their shards, whoever sent them. A single opt-out waits behind what is on its way to its
-//! shard, so while such come there is less room.
+//! shard, and for the processors that it takes, so while such come bulks send one short command at a time.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -11,23 +11,30 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout, timeout_at};
 
 /// Entries that are on their way at a time. That is enough to keep the shards busy.
-const ENTRIES: usize = 1_000;
+const ENTRIES: usize = 2_000;
 /// A shard that can write has done so by then. One that cannot must not keep the entries of others waiting.
 const USUAL: Duration = Duration::from_secs(1);
-/// For so long after a single write there is a quarter of the room, and commands are a quarter as long.
-const SHARED: Duration = Duration::from_secs(1);
-const SHARE: usize = 4;
+/// For so long after a single write commands take turns, and have so many entries at most.
+const SHARED: Duration = Duration::from_secs(5);
+const SHARED_ENTRIES: usize = 64;
+/// A command with no more time left waits for no turn: with slow disks or distant nodes its bulk would not end in time.
+const URGENT: Duration = Duration::from_secs(3);
 
 /// The room. Clones share it.
 #[derive(Clone)]
 pub struct BulkRoom {
     places: Arc<Semaphore>,
+    turn: Arc<Semaphore>,
     last_single: Arc<Mutex<Option<Instant>>>,
 }
 
 impl Default for BulkRoom {
     fn default() -> Self {
-        BulkRoom { places: Arc::new(Semaphore::new(ENTRIES)), last_single: Arc::default() }
+        BulkRoom {
+            places: Arc::new(Semaphore::new(ENTRIES)),
+            turn: Arc::new(Semaphore::new(1)),
+            last_single: Arc::default(),
+        }
     }
 }
 
@@ -39,24 +46,25 @@ impl BulkRoom {
 
     /// Most entries of a command now.
     pub fn command_max(&self) -> usize {
-        MAX_BATCH / self.divisor()
+        if self.is_shared() { SHARED_ENTRIES } else { MAX_BATCH }
     }
 
     /// Makes a write of so many entries as soon as there is room for them, and without any at the deadline.
     pub async fn write<T>(&self, entries: usize, deadline: Instant, write: impl Future<Output = T>) -> T {
-        let places = u32::try_from((entries * self.divisor()).min(ENTRIES)).expect("a small constant");
+        let patience = deadline.saturating_duration_since(Instant::now()).saturating_sub(URGENT);
+        let turn = if self.is_shared() { timeout(patience, self.turn.acquire()).await.ok() } else { None };
+        let places = u32::try_from(entries.min(ENTRIES)).expect("a small constant");
         let room = timeout_at(deadline, self.places.acquire_many(places)).await;
         let mut write = pin!(write);
         if let Ok(written) = timeout(USUAL, &mut write).await {
             return written;
         }
-        drop(room);
+        drop((turn, room));
         write.await
     }
 
-    fn divisor(&self) -> usize {
-        let is_shared = self.last_single.lock().is_some_and(|last| last.elapsed() < SHARED);
-        if is_shared { SHARE } else { 1 }
+    fn is_shared(&self) -> bool {
+        self.last_single.lock().is_some_and(|last| last.elapsed() < SHARED)
     }
 }
 
@@ -79,17 +87,30 @@ mod tests {
         assert!(others <= USUAL + Duration::from_millis(10), "{others:?}");
     }
 
+    const WRITE: Duration = Duration::from_millis(500);
+
+    /// How long so many commands take that have five seconds.
+    async fn took(room: &BulkRoom, commands: usize) -> Duration {
+        let began = Instant::now();
+        let write = |_| room.write(10, began + Duration::from_secs(5), async { tokio::time::sleep(WRITE).await });
+        futures::future::join_all((0..commands).map(write)).await;
+        began.elapsed()
+    }
+
     #[tokio::test(start_paused = true)]
-    async fn while_single_writes_come_there_is_a_quarter_of_the_room() {
+    async fn while_single_writes_come_commands_are_short_and_take_turns() {
         let room = BulkRoom::default();
-        let left = async || {
-            let deadline = Instant::now() + USUAL;
-            room.write(100, deadline, async { room.places.available_permits() }).await
-        };
-        assert_eq!((left().await, room.command_max()), (900, 500));
+        assert_eq!((room.command_max(), took(&room, 3).await), (MAX_BATCH, WRITE));
         room.single();
-        assert_eq!((left().await, room.command_max()), (600, 125));
+        assert_eq!((room.command_max(), took(&room, 3).await), (SHARED_ENTRIES, 3 * WRITE));
         tokio::time::advance(SHARED).await;
-        assert_eq!((left().await, room.command_max()), (900, 500));
+        assert_eq!((room.command_max(), took(&room, 3).await), (MAX_BATCH, WRITE));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn taking_turns_makes_no_bulk_late() {
+        let room = BulkRoom::default();
+        room.single();
+        assert!(took(&room, 16).await < Duration::from_secs(3));
     }
 }

@@ -205,7 +205,7 @@ fn past(field: &'static str, time_ms: u64, now_ms: u64) -> Result<(), Invalid> {
 }
 
 fn csv_line(cells: impl Iterator<Item = impl AsRef<[u8]>>) -> Vec<u8> {
-    let mut writer = csv::Writer::from_writer(Vec::new());
+    let mut writer = csv::WriterBuilder::new().buffer_capacity(512).from_writer(Vec::new());
     writer.write_record(cells).expect("memory takes all, and there is one line");
     writer.into_inner().expect("memory takes all")
 }

@@ -105,6 +105,9 @@ impl<L: Listing> Walk<L> {
 
     /// Asks the shards of which nothing is left: until they have answered, any of them may hold the next entry.
     async fn fill(&mut self) -> Result<(), Error> {
+        if self.empty.is_empty() {
+            return Ok(());
+        }
         let empty = std::mem::take(&mut self.empty);
         let questions: Vec<_> = empty
             .into_iter()
