@@ -43,7 +43,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: the bloom filter lets too much through
-          description: "On node {{ $labels.node }} {{ $value | humanizePercentage }} of the numbers without an entry are read from disk."
+          description: "On node {{ $labels.node }} {{ $value | humanizePercentage }} of the numbers without an entry are looked up in vain."
           runbook_url: docs/runbooks/DncFilterErrors.md
       - alert: DncNotResident
         expr: dnc:resident:ratio < 0.9
