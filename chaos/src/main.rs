@@ -66,6 +66,9 @@ enum Command {
         /// Keep the data and logs of the cluster, also when all went well.
         #[arg(long)]
         keep: bool,
+        /// Run the cluster without TLS and API keys.
+        #[arg(long)]
+        insecure: bool,
     },
     /// Plant bugs, one after the other, and see which scenario finds each of them, within how many seeds. Needs root, and
     /// a binary that was built with the feature `planted-bugs`, named by DNC_TESTS_BINARY (`make chaos-mutants`).
@@ -100,8 +103,15 @@ async fn main() -> ExitCode {
             }
             return ExitCode::SUCCESS;
         }
-        Command::Run { scenario, seed, minutes, meanwhile, results, keep } => {
-            let options = CommonOptions { seed: seed.unwrap_or_else(rand::random), minutes, meanwhile, results, keep };
+        Command::Run { scenario, seed, minutes, meanwhile, results, keep, insecure } => {
+            let options = CommonOptions {
+                seed: seed.unwrap_or_else(rand::random),
+                minutes,
+                meanwhile,
+                results,
+                keep,
+                secured: !insecure,
+            };
             // Whoever is interrupted drops what it holds: processes end, namespaces go.
             tokio::select! {
                 done = run_all(&scenario, &options) => done,
@@ -134,11 +144,12 @@ struct CommonOptions {
     meanwhile: Meanwhile,
     results: PathBuf,
     keep: bool,
+    secured: bool,
 }
 
 /// One scenario or several, each on a cluster of its own; the worst outcome.
 async fn run_all(name: &str, options: &CommonOptions) -> Result<Outcome> {
-    let CommonOptions { seed, meanwhile, keep, .. } = *options;
+    let CommonOptions { seed, meanwhile, keep, secured, .. } = *options;
     let length = Duration::try_from_secs_f64(options.minutes * 60.0).context("--minutes")?;
     let goes_with = |scenario: &&Scenario| meanwhile.around(scenario.acts(seed)).is_some();
     let chosen: Vec<&'static Scenario> = match name {
@@ -150,7 +161,8 @@ async fn run_all(name: &str, options: &CommonOptions) -> Result<Outcome> {
     for scenario in chosen {
         let name = meanwhile.of(scenario.name);
         let folder = run::folder(&options.results, &name, seed);
-        let options = run::RunOptions { scenario, meanwhile, seed, length, folder, bug: None, calm: run::CALM, keep };
+        let options =
+            run::RunOptions { scenario, meanwhile, seed, length, folder, bug: None, calm: run::CALM, keep, secured };
         let outcome = match run::run(&options).await {
             Ok(results) => results.verdict.outcome,
             Err(error) => {

@@ -1,13 +1,12 @@
 //! Replicas that move, as an operator has it done: away from a node that is drained, or anew in place of those that were lost.
 
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use dnc_client::Client;
 use dnc_core::ids::NodeId;
 use dnc_proto::v1::{DrainNodeRequest, PlanProgress, ReplaceNodeRequest};
-use dnc_tests::cluster::{Cluster, ClusterName, replicas_of, url};
+use dnc_tests::cluster::{Cluster, ClusterName, Contact};
 use dnc_tests::wait::until;
 use uuid::Uuid;
 
@@ -34,8 +33,8 @@ enum Whose {
 
 impl Moves {
     /// Asks a router to have a node give all of its replicas away.
-    pub async fn drain(cluster: &Cluster, node: usize, through: SocketAddr) -> Result<Moves> {
-        let client = Client::new([url(through)])?;
+    pub async fn drain(cluster: &Cluster, node: usize, through: usize) -> Result<Moves> {
+        let client = Contact::client([&cluster.contacts()[through]])?;
         let request = DrainNodeRequest { node: cluster.node_id(node).await?, ..DrainNodeRequest::default() };
         let started = client.drain_node(request).await.context("drain a node")?;
         let plan = started.plan.context("the node has replicas to give away")?;
@@ -43,8 +42,8 @@ impl Moves {
     }
 
     /// Waits until a node that lost its data has come back as another, and asks a router to have what it held made anew.
-    pub async fn replace(cluster: &Cluster, node: usize, through: SocketAddr) -> Result<Moves> {
-        let client = Client::new([url(through)])?;
+    pub async fn replace(cluster: &Cluster, node: usize, through: usize) -> Result<Moves> {
+        let client = Contact::client([&cluster.contacts()[through]])?;
         let request_id = Uuid::now_v7().to_string();
         until(LIMIT, "a lost node to be replaced", || async {
             let catalog = cluster.catalog().await?;
@@ -77,7 +76,7 @@ impl Moves {
         };
         let node = cluster.nodes.iter().find(|node| node.index == index).context("there is such a node")?;
         until(LIMIT / 3, "a drained node to hold nothing", || async {
-            let answer = replicas_of(node.grpc, name, false).await?;
+            let answer = cluster.replicas_of(node.grpc, name, false).await?;
             ensure!(answer.replicas.is_empty(), "it holds {} replicas", answer.replicas.len());
             Ok(Some(()))
         })

@@ -161,7 +161,17 @@ async fn once(options: &HuntOptions, scenario: &'static Scenario, bug: Option<Bu
     say(&format!("\nplanted: {}", bug.map_or("nothing", Bug::name)));
     let folder = options.results.join(format!("{}-{}-{seed}", bug.map_or("nothing", Bug::name), scenario.name));
     let meanwhile = Meanwhile::Nothing;
-    let options = run::RunOptions { scenario, meanwhile, seed, length: LENGTH, folder, bug, calm: CALM, keep: false };
+    let options = run::RunOptions {
+        scenario,
+        meanwhile,
+        seed,
+        length: LENGTH,
+        folder,
+        bug,
+        calm: CALM,
+        keep: false,
+        secured: false,
+    };
     Ok(run(&options).await?.verdict)
 }
 

@@ -1,7 +1,6 @@
 //! Where acts are performed: the cluster, and the world around it.
 
 use std::fs;
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context, Error, Result, bail, ensure};
@@ -27,7 +26,7 @@ pub const HEAL_LIMIT: Duration = Duration::from_secs(90);
 const END_LIMIT: Duration = Duration::from_secs(30);
 
 /// How long it may take until every shard, and the meta group, has a leader.
-const CAST_LIMIT: Duration = Duration::from_secs(30);
+const LEADERS_LIMIT: Duration = Duration::from_secs(30);
 
 /// How long it may take until a node whose disk is not well leads nothing: it is seen after two seconds, and an election
 /// takes two more.
@@ -48,7 +47,7 @@ pub struct Nemesis {
     cluster: Cluster,
     world: World,
     disks: Disks,
-    errands: Workloads,
+    workloads: Workloads,
     moves: Option<Moves>,
     name: ClusterName,
 }
@@ -66,12 +65,15 @@ pub enum RoundError {
 
 impl Nemesis {
     /// Starts a cluster in a world of its own, as the scenario needs it, with a bug planted if one is named.
-    pub async fn build(size: Size, scenario: &Scenario, bug: Option<Bug>) -> Result<Nemesis> {
+    pub async fn build(size: Size, scenario: &Scenario, bug: Option<Bug>, secured: bool) -> Result<Nemesis> {
         let disks = Disks::new(scenario.small_disk, scenario.router_settings, bug)?;
-        let mut world = World::new(Box::new(disks.clone()))?;
-        let cluster = Cluster::start_in(size, &mut world).await?;
+        let mut world = World::new(Box::new(disks.clone()), secured)?;
+        let mut cluster = Cluster::start_in(size, &mut world).await?;
+        if secured {
+            cluster.use_catalog_key().await?;
+        }
         let name = cluster.name().await?;
-        Ok(Nemesis { cluster, world, disks, errands: Workloads::default(), moves: None, name })
+        Ok(Nemesis { cluster, world, disks, workloads: Workloads::default(), moves: None, name })
     }
 
     /// The cluster.
@@ -79,18 +81,14 @@ impl Nemesis {
         &self.cluster
     }
 
-    fn routers(&self) -> Vec<SocketAddr> {
-        self.cluster.routers.iter().map(|router| router.grpc).collect()
-    }
-
     /// Ends what was done beside the load; what was found, if there was anything.
-    pub async fn end_errands(&mut self) -> Result<Option<Findings>> {
-        std::mem::take(&mut self.errands).end().await
+    pub async fn end_workloads(&mut self) -> Result<Option<Findings>> {
+        std::mem::take(&mut self.workloads).end().await
     }
 
     /// Who is who now.
     pub async fn targets(&self) -> Result<Targets> {
-        until(CAST_LIMIT, "every shard and the meta group to have a leader", || async {
+        until(LEADERS_LIMIT, "every shard and the meta group to have a leader", || async {
             let led = self.cluster.led(&self.name).await;
             let most = led.iter().max_by_key(|(_, led)| **led).context("no node answers")?;
             let least = led.iter().filter(|(node, _)| *node != most.0).min_by_key(|(_, led)| **led);
@@ -103,37 +101,38 @@ impl Nemesis {
 
     /// Does one thing.
     pub async fn perform(&mut self, act: &Act, targets: &Targets) -> Result<(), RoundError> {
+        let routers = self.cluster.contacts();
         match act {
             Act::Whole { replicas } => self.heal(*replicas).await.map_err(RoundError::NotHealed),
             Act::Roll(group) => self.roll(&targets.all(group)).await.map_err(RoundError::NotHealed),
             Act::Ended(group) => self.ended(&targets.all(group)).await.map_err(RoundError::NotHealed),
             Act::Replaced(group) => self.replaced(&targets.all(group)).await.map_err(RoundError::NotHealed),
             Act::LedByOthers(group) => self.led_by_others(&targets.all(group)).await.map_err(RoundError::NotHealed),
-            Act::Load => self.errands.load(&self.routers()).await.map_err(RoundError::NotTried),
-            Act::Loaded => self.errands.loaded().await.map_err(RoundError::NotHealed),
-            Act::AddRule { router } => self.errands.add_rule(*router, &self.routers()).map_err(RoundError::NotTried),
-            Act::RuleAdded => self.errands.rule_added().await.map_err(RoundError::NotHealed),
-            Act::Burst => self.errands.burst(&self.routers()).await.map_err(RoundError::NotTried),
+            Act::Load => self.workloads.load(&routers).await.map_err(RoundError::NotTried),
+            Act::Loaded => self.workloads.loaded().await.map_err(RoundError::NotHealed),
+            Act::AddRule { router } => self.workloads.add_rule(*router, &routers).map_err(RoundError::NotTried),
+            Act::RuleAdded => self.workloads.rule_added().await.map_err(RoundError::NotHealed),
+            Act::Burst => self.workloads.burst(&routers).await.map_err(RoundError::NotTried),
             Act::Crowd => self.crowd().await.map_err(RoundError::NotHealed),
-            Act::Exempt => self.errands.exempt(&self.routers()).await.map_err(RoundError::NotTried),
-            Act::SuppressAgain => self.errands.suppress_again(&self.routers()).await.map_err(RoundError::NotTried),
-            Act::RepeatReleases => self.errands.repeat_releases().await.map_err(RoundError::NotHealed),
+            Act::Exempt => self.workloads.exempt(&routers).await.map_err(RoundError::NotTried),
+            Act::SuppressAgain => self.workloads.suppress_again(&routers).await.map_err(RoundError::NotTried),
+            Act::RepeatReleases => self.workloads.repeat_releases().await.map_err(RoundError::NotHealed),
             Act::Join => self.cluster.add_node_in(&mut self.world).await.map(drop).map_err(RoundError::NotTried),
             Act::Depart { who, router } => {
-                let (node, through) = (targets.of(*who).index, self.cluster.routers[*router].grpc);
-                self.moves = Some(Moves::drain(&self.cluster, node, through).await.map_err(RoundError::NotTried)?);
+                let node = targets.of(*who).index;
+                self.moves = Some(Moves::drain(&self.cluster, node, *router).await.map_err(RoundError::NotTried)?);
                 Ok(())
             }
             Act::Replace { who, router } => {
-                let (node, through) = (targets.of(*who).index, self.cluster.routers[*router].grpc);
-                self.moves = Some(Moves::replace(&self.cluster, node, through).await.map_err(RoundError::NotHealed)?);
+                let node = targets.of(*who).index;
+                self.moves = Some(Moves::replace(&self.cluster, node, *router).await.map_err(RoundError::NotHealed)?);
                 Ok(())
             }
             Act::Moved(moves) => self.moves()?.moved(*moves).await.map_err(RoundError::NotHealed),
             Act::Departed => self.moves()?.ended(&self.cluster, &self.name).await.map_err(RoundError::NotHealed),
-            Act::Flood(callers) => self.errands.flood(*callers, &self.routers()).await.map_err(RoundError::NotTried),
+            Act::Flood(callers) => self.workloads.flood(*callers, &routers).await.map_err(RoundError::NotTried),
             Act::Ebb => {
-                let seen = self.errands.ebb().await.map_err(RoundError::NotTried)?;
+                let seen = self.workloads.ebb().await.map_err(RoundError::NotTried)?;
                 say(&format!("    {seen}"));
                 Ok(())
             }
@@ -152,7 +151,7 @@ impl Nemesis {
 
     async fn crowd(&mut self) -> Result<()> {
         let shards = self.cluster.catalog().await?.shard_map.shards();
-        self.errands.crowd(&self.routers(), shards).await
+        self.workloads.crowd(&self.cluster.contacts(), shards).await
     }
 
     fn hurt(&mut self, act: &Act, targets: &Targets) -> Result<()> {

@@ -29,6 +29,8 @@ pub struct Results {
     pub minutes: f64,
     /// The bug that was planted, if there was one.
     pub planted: Option<&'static str>,
+    /// Whether all connections were TLS, and callers needed a key.
+    pub secured: bool,
     /// The state of the source that it was run from.
     pub commit: String,
     /// What it has shown.

@@ -46,6 +46,8 @@ pub struct RunOptions {
     pub calm: Duration,
     /// Whether the cluster's own data and logs are kept whatever happens.
     pub keep: bool,
+    /// Whether all connections are TLS, and callers need a key.
+    pub secured: bool,
 }
 
 /// What was done so far.
@@ -65,7 +67,7 @@ pub async fn run(options: &RunOptions) -> Result<Results> {
     let RunOptions { scenario, seed, .. } = options;
     say(&format!("{}, seed {seed}: {}", options.meanwhile.of(scenario.name), scenario.proves));
     let mut done = Done::default();
-    let results = match Nemesis::build(Size::default(), scenario, options.bug).await {
+    let results = match Nemesis::build(Size::default(), scenario, options.bug, options.secured).await {
         Ok(nemesis) => on(options, nemesis, &mut done).await?,
         Err(error) => {
             done.not_tried = Some(format!("{error:#}"));
@@ -86,18 +88,18 @@ struct Seen {
     numbers: Option<Numbers>,
     equal: Option<bool>,
     live_entries: Option<u64>,
-    errands: Option<Findings>,
+    workloads: Option<Findings>,
 }
 
 async fn on(options: &RunOptions, mut nemesis: Nemesis, done: &mut Done) -> Result<Results> {
     let load = Load { seed: options.seed, ..Load::default() };
     let numbers = Numbers::for_clients(load.clients as usize);
     nemesis.cluster().import(&numbers.list_files()).await?;
-    let urls = nemesis.cluster().router_urls();
-    let workload = Workload::start(Routers::for_clients(&urls, load.clients)?, numbers.clone(), load);
+    let contacts = nemesis.cluster().contacts();
+    let workload = Workload::start(Routers::for_clients(&contacts, load.clients)?, numbers.clone(), load);
     rounds(options, &mut nemesis, &workload, done).await;
     let history = workload.stop().await?;
-    let errands = nemesis.end_errands().await;
+    let workloads = nemesis.end_workloads().await;
     let mut seen = Seen { events: history.events(), numbers: Some(numbers), ..Seen::default() };
     if done.not_healed.is_none() && done.not_tried.is_none() {
         match nemesis.compare(replicas_at_the_end(&options.scenario.acts(options.seed))).await {
@@ -107,10 +109,10 @@ async fn on(options: &RunOptions, mut nemesis: Nemesis, done: &mut Done) -> Resu
                 seen.equal = Some(false);
             }
         }
-        seen.sweep = history.sweep(&Routers::new(&urls)?).await;
+        seen.sweep = history.sweep(&Routers::new(&contacts)?).await;
     }
-    match errands {
-        Ok(found) => seen.errands = found,
+    match workloads {
+        Ok(found) => seen.workloads = found,
         // Where all else is broken it cannot end well: that must not hide what the clients saw.
         Err(error) => {
             done.not_tried.get_or_insert_with(|| format!("end what was done beside the load: {error:#}"));
@@ -182,7 +184,7 @@ fn judge(options: &RunOptions, done: Done, seen: &Seen) -> Results {
         may_fail: options.scenario.may_fail || done.may_fail,
         healed: &done.healed,
         equal: seen.equal,
-        errands: seen.errands.as_ref(),
+        workloads: seen.workloads.as_ref(),
         not_tried: done.not_tried.as_deref(),
         not_healed: done.not_healed.as_deref(),
     });
@@ -206,6 +208,7 @@ fn judge(options: &RunOptions, done: Done, seen: &Seen) -> Results {
         seed: options.seed,
         minutes: options.length.as_secs_f64() / 60.0,
         planted: options.bug.map(Bug::name),
+        secured: options.secured,
         commit: commit(),
         verdict,
         figures,

@@ -59,7 +59,7 @@ pub struct Evidence<'a> {
     /// Whether the replicas were equal at the end; nothing if they could not be compared.
     pub equal: Option<bool>,
     /// What was found beside the load, where a scenario has something to do there.
-    pub errands: Option<&'a Findings>,
+    pub workloads: Option<&'a Findings>,
     /// What could not be done.
     pub not_tried: Option<&'a str>,
     /// What did not become whole.
@@ -131,7 +131,7 @@ impl Verdict {
             ),
             promise("the cluster heals in time", evidence.healed.len() + unhealed, unhealed),
         ];
-        promises.extend(evidence.errands.map(|found| promise(BESIDE, found.checked, found.broken)));
+        promises.extend(evidence.workloads.map(|found| promise(BESIDE, found.checked, found.broken)));
         let unseen = promises.iter().find(|promise| promise.checked == 0).map(|promise| promise.promise);
         let outcome = if promises.iter().any(|promise| promise.broken > 0) {
             Outcome::Broken
@@ -148,7 +148,7 @@ impl Verdict {
             promises,
             failed_by_design: by_design.len(),
             broken: evidence
-                .errands
+                .workloads
                 .iter()
                 .flat_map(|found| found.told.iter().cloned())
                 .chain(broken.iter().map(ToString::to_string))
@@ -202,7 +202,7 @@ mod tests {
             may_fail: false,
             healed: &HEALED,
             equal: Some(true),
-            errands: None,
+            workloads: None,
             not_tried: None,
             not_healed: None,
         }
@@ -239,7 +239,7 @@ mod tests {
         let report = report(vec![]);
         let outcome = |checked, broken| {
             let found = Findings { checked, broken, told: Vec::new() };
-            Verdict::of(&Evidence { errands: Some(&found), ..evidence(&report) }).outcome
+            Verdict::of(&Evidence { workloads: Some(&found), ..evidence(&report) }).outcome
         };
         assert_eq!(outcome(5, 0), Outcome::Held);
         assert_eq!(outcome(5, 1), Outcome::Broken);

@@ -13,6 +13,7 @@ use dnc_proto::v1::registry_service_client::RegistryServiceClient;
 use dnc_proto::v1::suppression_service_client::SuppressionServiceClient;
 use dnc_proto::v1::tenant_service_client::TenantServiceClient;
 use dnc_proto::v1::version_service_client::VersionServiceClient;
+use tonic::metadata::AsciiMetadataValue;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Status, Streaming};
 
@@ -35,6 +36,7 @@ const CHUNK: usize = 64 << 10;
 #[derive(Clone, Debug)]
 pub struct Router {
     channel: Channel,
+    authorization: Option<AsciiMetadataValue>,
 }
 
 /// A file to import: its name and its bytes, whatever they are.
@@ -71,7 +73,21 @@ impl Router {
             .connect()
             .await
             .with_context(|| format!("connect to the router at {address}"))?;
-        Ok(Router { channel })
+        Ok(Router { channel, authorization: None })
+    }
+
+    /// Calls on this connection with an API key.
+    pub(crate) fn with_key(channel: Channel, key: &str) -> Result<Router> {
+        Ok(Router { channel, authorization: Some(format!("Bearer {key}").parse()?) })
+    }
+
+    fn request<T>(&self, message: T) -> tonic::Request<T> {
+        let mut request = tonic::Request::new(message);
+        request.set_timeout(CALL_LIMIT);
+        if let Some(value) = &self.authorization {
+            request.metadata_mut().insert("authorization", value.clone());
+        }
+        request
     }
 
     /// The connection, for other services.
@@ -83,7 +99,7 @@ impl Router {
     pub async fn check_text(&self, phone_number: &str) -> Result<v1::CheckResponse, Status> {
         let request = v1::CheckRequest { phone_number: phone_number.into(), ..v1::CheckRequest::default() };
         let mut client = CheckServiceClient::new(self.channel());
-        Ok(client.check(timed(request)).await?.into_inner())
+        Ok(client.check(self.request(request)).await?.into_inner())
     }
 
     /// Checks a number.
@@ -108,7 +124,7 @@ impl Router {
         };
         let items = phone_numbers.iter().enumerate().map(item).collect();
         let request = v1::BulkCheckRequest { items, ..v1::BulkCheckRequest::default() };
-        let mut request = timed(request);
+        let mut request = self.request(request);
         let tenant = tenant.parse().map_err(|_| Status::invalid_argument("a tenant's name is plain text"))?;
         request.metadata_mut().insert(TENANT_KEY, tenant);
         let mut client = CheckServiceClient::new(self.channel()).max_decoding_message_size(64 << 20);
@@ -125,7 +141,7 @@ impl Router {
             ..v1::AddSuppressionRequest::default()
         };
         let mut client = SuppressionServiceClient::new(self.channel());
-        Ok(client.add_suppression(timed(request)).await?.into_inner())
+        Ok(client.add_suppression(self.request(request)).await?.into_inner())
     }
 
     /// Releases all suppressions of a number; `internal` if the name is empty.
@@ -138,13 +154,13 @@ impl Router {
             ..v1::RemoveSuppressionRequest::default()
         };
         let mut client = SuppressionServiceClient::new(self.channel());
-        Ok(client.remove_suppression(timed(request)).await?.into_inner())
+        Ok(client.remove_suppression(self.request(request)).await?.into_inner())
     }
 
     /// Adds a tenant that needs no registry to cover its numbers; one that exists already is as good.
     pub async fn create_tenant(&self, name: &str) -> Result<(), Status> {
         let request = v1::CreateTenantRequest { name: name.into(), ..v1::CreateTenantRequest::default() };
-        match TenantServiceClient::new(self.channel()).create_tenant(timed(request)).await {
+        match TenantServiceClient::new(self.channel()).create_tenant(self.request(request)).await {
             Err(status) if status.code() != Code::AlreadyExists => Err(status),
             _ => Ok(()),
         }
@@ -153,7 +169,7 @@ impl Router {
     /// All registries.
     pub async fn registries(&self) -> Result<v1::ListRegistriesResponse, Status> {
         let mut client = RegistryServiceClient::new(self.channel());
-        Ok(client.list_registries(timed(v1::ListRegistriesRequest {})).await?.into_inner())
+        Ok(client.list_registries(self.request(v1::ListRegistriesRequest {})).await?.into_inner())
     }
 
     /// Adds a registry.
@@ -165,13 +181,13 @@ impl Router {
             ..v1::CreateRegistryRequest::default()
         };
         let mut client = RegistryServiceClient::new(self.channel());
-        Ok(client.create_registry(timed(request)).await?.into_inner())
+        Ok(client.create_registry(self.request(request)).await?.into_inner())
     }
 
     /// Makes the version before the active one of a registry active again.
     pub async fn rollback(&self, registry: &str) -> Result<v1::ActivateVersionResponse, Status> {
         let request = v1::RollbackRegistryRequest { registry: registry.into(), from: 0 };
-        let mut request = timed(request);
+        let mut request = self.request(request);
         request.set_timeout(IMPORT_LIMIT);
         let mut client = VersionServiceClient::new(self.channel());
         Ok(client.rollback_registry(request).await?.into_inner())
@@ -207,7 +223,7 @@ impl Router {
 
     async fn begin_import(&self, parts: Vec<v1::import_request::Part>) -> Result<Streaming<v1::ImportEvent>, Status> {
         let requests = parts.into_iter().map(|part| v1::ImportRequest { part: Some(part) });
-        let mut request = tonic::Request::new(tokio_stream::iter(requests.collect::<Vec<_>>()));
+        let mut request = self.request(tokio_stream::iter(requests.collect::<Vec<_>>()));
         request.set_timeout(IMPORT_LIMIT);
         let mut client = RegistryServiceClient::new(self.channel());
         Ok(client.import(request).await?.into_inner())
@@ -268,18 +284,12 @@ pub fn replacing(registry: &str) -> v1::ImportHeader {
     v1::ImportHeader { force: true, ..into_registry(registry) }
 }
 
-fn timed<T>(message: T) -> tonic::Request<T> {
-    let mut request = tonic::Request::new(message);
-    request.set_timeout(CALL_LIMIT);
-    request
-}
-
 // === impl Cluster ===
 
 impl Cluster {
     /// A connection to one of the routers.
     pub async fn router(&self, index: usize) -> Result<Router> {
-        Router::connect(self.routers[index].grpc).await
+        self.contacts()[index].connect().await
     }
 
     /// Imports list files into the federal registry through the first router.

@@ -1,12 +1,12 @@
 //! Many opt-outs at a time, so that whatever happens happens in the middle of them.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use anyhow::{Context, Result};
 use dnc_core::number::PhoneNumber;
 use dnc_core::tenant::DEFAULT_TENANT;
+use dnc_tests::cluster::Contact;
 use dnc_tests::grpc::Router;
 use tokio::task::JoinSet;
 
@@ -21,7 +21,7 @@ const EXCHANGE: &str = "776";
 
 /// The workload.
 pub struct Burst {
-    routers: Vec<SocketAddr>,
+    routers: Vec<Contact>,
     watch: Watch,
     callers: JoinSet<()>,
     /// How many numbers were taken.
@@ -32,7 +32,7 @@ pub struct Burst {
 
 impl Burst {
     /// Begins to watch every router.
-    pub fn begin(routers: &[SocketAddr]) -> Burst {
+    pub fn begin(routers: &[Contact]) -> Burst {
         let watch = Watch::begin(routers, DEFAULT_TENANT);
         Burst { routers: routers.to_vec(), watch, callers: JoinSet::new(), taken: Arc::default() }
     }
@@ -41,7 +41,7 @@ impl Burst {
     pub async fn rise(&mut self) -> Result<()> {
         self.callers.shutdown().await;
         for caller in 0..CALLERS {
-            let router = Router::connect(self.routers[caller % self.routers.len()]).await?;
+            let router = self.routers[caller % self.routers.len()].connect().await?;
             self.callers.spawn(call_on(router, self.watch.keeper(), Arc::clone(&self.taken)));
         }
         Ok(())

@@ -1,15 +1,13 @@
 //! So many opt-outs in one shard that its filter must grow while more of them come.
 
-use std::net::SocketAddr;
-
 use anyhow::{Context, Result, ensure};
 use dnc_client::Client;
 use dnc_core::number::PhoneNumber;
 use dnc_core::tenant::DEFAULT_TENANT;
 use dnc_core::verdict::Verdict;
 use dnc_proto::v1;
-use dnc_tests::cluster::url;
-use dnc_tests::grpc::{Router, verdict};
+use dnc_tests::cluster::Contact;
+use dnc_tests::grpc::verdict;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -36,9 +34,9 @@ pub struct Crowd {
 
 impl Crowd {
     /// Suppresses all of them, and asks every router for each of them once it is acknowledged.
-    pub async fn come(&mut self, routers: &[SocketAddr], shards: u32) -> Result<()> {
+    pub async fn come(&mut self, routers: &[Contact], shards: u32) -> Result<()> {
         let numbers = of_one_shard(shards)?;
-        let client = Client::new(routers.iter().map(|at| url(*at)))?;
+        let client = Contact::client(routers)?;
         let turns = std::sync::Arc::new(Semaphore::new(AT_ONCE));
         let mut writes = JoinSet::new();
         for chunk in numbers.chunks(BULK) {
@@ -56,7 +54,7 @@ impl Crowd {
         };
         timeout(LIMIT, all).await.context("suppress a crowd in time")??;
         for at in routers {
-            let router = Router::connect(*at).await?;
+            let router = at.connect().await?;
             for chunk in numbers.chunks(BULK) {
                 let texts: Vec<String> = chunk.iter().map(ToString::to_string).collect();
                 let answered = router.bulk_for(DEFAULT_TENANT, &texts).await?;

@@ -1,13 +1,12 @@
 //! Exemptions that are granted and revoked: once a revocation is acknowledged, nothing lifts the listing any more.
 
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 use dnc_client::Client;
 use dnc_core::number::PhoneNumber;
 use dnc_proto::v1;
-use dnc_tests::cluster::url;
+use dnc_tests::cluster::Contact;
 use dnc_tests::numbers::{Numbers, today};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
@@ -36,8 +35,8 @@ pub struct Exempt {
 
 impl Exempt {
     /// Makes the tenant, and begins to grant and to revoke.
-    pub async fn begin(routers: &[SocketAddr]) -> Result<Exempt> {
-        let client = Client::new(routers.iter().map(|at| url(*at)))?;
+    pub async fn begin(routers: &[Contact]) -> Result<Exempt> {
+        let client = Contact::client(routers)?;
         // One that holds no list is answered from none, and then there is nothing to lift.
         let holds = Some(v1::Holds { everything: true, ..v1::Holds::default() });
         let tenant = v1::CreateTenantRequest { name: TENANT.into(), holds, ..v1::CreateTenantRequest::default() };

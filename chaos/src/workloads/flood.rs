@@ -3,13 +3,13 @@
 //! Patient callers that are refused come back when they were told to, as the client's retry policy has it. How much is
 //! answered is compared between floods that take turns, many times: what else the machine does for a while hits both alike.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use dnc_client::pushback;
+use dnc_tests::cluster::Contact;
 use dnc_tests::grpc::Router;
 use dnc_tests::numbers::Numbers;
 use dnc_tests::wait::until;
@@ -88,7 +88,7 @@ impl Goodput {
 
 impl Flood {
     /// They begin to ask, so many of them at each router.
-    pub async fn rise(&mut self, routers: &[SocketAddr], callers: Callers) -> Result<()> {
+    pub async fn rise(&mut self, routers: &[Contact], callers: Callers) -> Result<()> {
         let Callers { times, tenant, patient } = callers;
         ensure!(self.now.is_none(), "there is a flood");
         let numbers = Numbers::for_clients(1);
@@ -96,12 +96,12 @@ impl Flood {
         let first = routers.first().context("there is a router")?;
         // The router may be full of what ran before: it is asked until it takes this in.
         until(MADE, "the tenant to be made", || async {
-            Ok(Some(Router::connect(*first).await?.create_tenant(tenant).await?))
+            Ok(Some(first.connect().await?.create_tenant(tenant).await?))
         })
         .await?;
         for router in routers {
             for _ in 0..(IN_FLIGHT * times).div_ceil(SHARING) {
-                let router = Router::connect(*router).await?;
+                let router = router.connect().await?;
                 for _ in 0..SHARING.min(IN_FLIGHT * times) {
                     let (router, bulk, counts) = (router.clone(), Arc::clone(&bulk), Arc::clone(&self.counts));
                     self.callers.spawn(call_on(router, tenant, patient, bulk, counts));

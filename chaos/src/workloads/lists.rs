@@ -1,12 +1,12 @@
 //! A list that is replaced again and again: every bulk must be answered by one of its versions, and by that alone.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use dnc_core::verdict::{Cause, Verdict};
 use dnc_proto::v1;
+use dnc_tests::cluster::Contact;
 use dnc_tests::grpc::{Router, Upload, replacing, result_of, verdict};
 use dnc_tests::lists::{self, Held, States, askable, full_files};
 use dnc_tests::numbers::today;
@@ -35,7 +35,7 @@ const WORKLOAD: u64 = 555;
 
 /// The workload.
 pub struct Lists {
-    routers: Vec<SocketAddr>,
+    routers: Vec<Contact>,
     states: Arc<States>,
     /// The version that is active, or being made so.
     at: usize,
@@ -49,19 +49,19 @@ pub struct Lists {
 
 impl Lists {
     /// Makes the registry, loads the first version, and begins to ask.
-    pub async fn begin(routers: &[SocketAddr]) -> Result<Lists> {
+    pub async fn begin(routers: &[Contact]) -> Result<Lists> {
         let mut versions: Vec<Held> = vec![without_workload(lists::Lists::new(1).full(NUMBERS))];
         while let (Some(last), true) = (versions.last(), versions.len() < VERSIONS) {
             let next = lists::Lists::new(versions.len() as u64 + 1).next(last, CHANGED);
             versions.push(without_workload(next));
         }
         let states = Arc::new(States::new(versions));
-        let first = Router::connect(*routers.first().context("there are routers")?).await?;
+        let first = routers.first().context("there are routers")?.connect().await?;
         first.create_registry(REGISTRY, "state").await.context("make a registry")?;
         first.import(replacing(REGISTRY), &files(&states, 0)).await.context("load the first version")?;
         let (found, stop) = (Shared::default(), CancellationToken::new());
         let asking = routers.iter().zip(1u64..).map(|(router, seed)| {
-            let (router, states, found, stop) = (*router, Arc::clone(&states), found.clone(), stop.clone());
+            let (router, states, found, stop) = (router.clone(), Arc::clone(&states), found.clone(), stop.clone());
             tokio::spawn(async move {
                 let ended = stop.run_until_cancelled(ask_on(router, &states, &found, seed)).await;
                 debug_assert!(ended.is_none(), "it asks for ever");
@@ -79,7 +79,7 @@ impl Lists {
         self.states.begin(self.at);
         let files = files(&self.states, self.at);
         let (routers, states, at) = (self.routers.clone(), Arc::clone(&self.states), self.at);
-        let first = Router::connect(routers[0]).await?;
+        let first = routers[0].connect().await?;
         let events = first.import_reaching(replacing(REGISTRY), &files, v1::ImportPhase::Staging).await?;
         self.loading = Some(tokio::spawn(async move {
             let deadline = Instant::now() + LIMIT;
@@ -89,7 +89,7 @@ impl Lists {
             while result.is_err() && Instant::now() < deadline {
                 sleep(PAUSE).await;
                 result = async {
-                    let router = Router::connect(routers[turn % routers.len()]).await?;
+                    let router = routers[turn % routers.len()].connect().await?;
                     Ok(router.import(replacing(REGISTRY), &files).await?)
                 }
                 .await;
@@ -119,7 +119,7 @@ impl Lists {
             all.sort_unstable();
             all.dedup();
             all.retain(|number| askable(*number).is_some());
-            let router = Router::connect(self.routers[0]).await?;
+            let router = self.routers[0].connect().await?;
             for numbers in all.chunks(BULK * 10) {
                 let from = self.states.acknowledged();
                 let answers = ask(&router, numbers).await?;
@@ -141,11 +141,11 @@ fn without_workload(mut held: Held) -> Held {
 }
 
 /// Asks one router for numbers of which many are on one version and not on another, for ever.
-async fn ask_on(router: SocketAddr, states: &States, found: &Shared, seed: u64) {
+async fn ask_on(router: Contact, states: &States, found: &Shared, seed: u64) {
     for round in 0u64.. {
         // The pace of this workload, not a wait for anything.
         sleep(PAUSE).await;
-        let Ok(Ok(router)) = tokio::time::timeout(Duration::from_secs(1), Router::connect(router)).await else {
+        let Ok(Ok(router)) = tokio::time::timeout(Duration::from_secs(1), router.connect()).await else {
             continue;
         };
         let numbers = pick(states, seed * 1_000_003 + round);

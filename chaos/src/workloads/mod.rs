@@ -13,12 +13,12 @@ mod repeats;
 mod rules;
 mod watch;
 
-use std::net::SocketAddr;
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use dnc_tests::cluster::Contact;
 use dnc_tests::numbers::COVERED;
 
 use self::burst::Burst;
@@ -94,7 +94,7 @@ impl Shared {
 
 impl Workloads {
     /// Begins to replace a list; comes back when the first of its blocks are on their way to the nodes.
-    pub async fn load(&mut self, routers: &[SocketAddr]) -> Result<()> {
+    pub async fn load(&mut self, routers: &[Contact]) -> Result<()> {
         if self.lists.is_none() {
             self.lists = Some(Lists::begin(routers).await?);
         }
@@ -107,7 +107,7 @@ impl Workloads {
     }
 
     /// Begins to add a rule through one router, and watches all of them from when it is acknowledged.
-    pub fn add_rule(&mut self, through: usize, routers: &[SocketAddr]) -> Result<()> {
+    pub fn add_rule(&mut self, through: usize, routers: &[Contact]) -> Result<()> {
         ensure!(through < routers.len(), "there is no router {through}");
         self.rules.get_or_insert_with(|| Rules::begin(routers)).begin_adding(through)
     }
@@ -118,17 +118,17 @@ impl Workloads {
     }
 
     /// Begins to suppress many numbers, until their callers are not answered any more.
-    pub async fn burst(&mut self, routers: &[SocketAddr]) -> Result<()> {
+    pub async fn burst(&mut self, routers: &[Contact]) -> Result<()> {
         self.burst.get_or_insert_with(|| Burst::begin(routers)).rise().await
     }
 
     /// Suppresses so many numbers of one shard that its filter must grow.
-    pub async fn crowd(&mut self, routers: &[SocketAddr], shards: u32) -> Result<()> {
+    pub async fn crowd(&mut self, routers: &[Contact], shards: u32) -> Result<()> {
         self.crowd.get_or_insert_default().come(routers, shards).await
     }
 
     /// Begins to grant exemptions and to revoke them.
-    pub async fn exempt(&mut self, routers: &[SocketAddr]) -> Result<()> {
+    pub async fn exempt(&mut self, routers: &[Contact]) -> Result<()> {
         if self.exempt.is_none() {
             self.exempt = Some(Exempt::begin(routers).await?);
         }
@@ -136,7 +136,7 @@ impl Workloads {
     }
 
     /// Suppresses numbers, releases them, and suppresses them again.
-    pub async fn suppress_again(&mut self, routers: &[SocketAddr]) -> Result<()> {
+    pub async fn suppress_again(&mut self, routers: &[Contact]) -> Result<()> {
         if self.repeats.is_none() {
             self.repeats = Some(Repeats::begin(routers)?);
         }
@@ -149,7 +149,7 @@ impl Workloads {
     }
 
     /// Many callers begin to ask.
-    pub async fn flood(&mut self, callers: Callers, routers: &[SocketAddr]) -> Result<()> {
+    pub async fn flood(&mut self, callers: Callers, routers: &[Contact]) -> Result<()> {
         self.flood.get_or_insert_default().rise(routers, callers).await
     }
 

@@ -1,13 +1,11 @@
 //! Releases that are repeated late: what was suppressed again meanwhile stays.
 
-use std::net::SocketAddr;
-
 use anyhow::{Context, Result, ensure};
 use dnc_client::Client;
 use dnc_core::number::PhoneNumber;
 use dnc_core::tenant::DEFAULT_TENANT;
 use dnc_proto::v1;
-use dnc_tests::cluster::url;
+use dnc_tests::cluster::Contact;
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
@@ -33,8 +31,8 @@ pub struct Repeats {
 
 impl Repeats {
     /// Begins to watch every router.
-    pub fn begin(routers: &[SocketAddr]) -> Result<Repeats> {
-        let client = Client::new(routers.iter().map(|at| url(*at)))?;
+    pub fn begin(routers: &[Contact]) -> Result<Repeats> {
+        let client = Contact::client(routers)?;
         Ok(Repeats { client, watch: Watch::begin(routers, DEFAULT_TENANT), round: 0, released: Vec::new() })
     }
 

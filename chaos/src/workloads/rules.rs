@@ -1,13 +1,11 @@
 //! Rules that are added while something is wrong: once one is acknowledged, no router may clear what it lists.
 
-use std::net::SocketAddr;
-
 use anyhow::{Context, Result, ensure};
 use dnc_client::Client;
 use dnc_core::number::PhoneNumber;
 use dnc_core::tenant::DEFAULT_TENANT;
 use dnc_proto::v1;
-use dnc_tests::cluster::url;
+use dnc_tests::cluster::Contact;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -19,7 +17,7 @@ const EXCHANGE: &str = "777";
 
 /// The workload.
 pub struct Rules {
-    routers: Vec<SocketAddr>,
+    routers: Vec<Contact>,
     watch: Watch,
     added: u16,
     adding: Option<JoinHandle<Result<()>>>,
@@ -29,7 +27,7 @@ pub struct Rules {
 
 impl Rules {
     /// Begins to watch every router.
-    pub fn begin(routers: &[SocketAddr]) -> Rules {
+    pub fn begin(routers: &[Contact]) -> Rules {
         Rules { routers: routers.to_vec(), watch: Watch::begin(routers, DEFAULT_TENANT), added: 0, adding: None }
     }
 
@@ -39,7 +37,7 @@ impl Rules {
         let area = AREAS.start + self.added;
         ensure!(area < AREAS.end, "there are no more area codes");
         self.added += 1;
-        let client = Client::new([url(self.routers[through])])?;
+        let client = Contact::client([&self.routers[through]])?;
         self.adding = Some(tokio::spawn(add(client, area, self.watch.keeper())));
         Ok(())
     }

@@ -1,13 +1,13 @@
 //! Numbers that must not be cleared: every router is asked for them all the time, first for those that came last.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow};
 use dnc_core::number::PhoneNumber;
 use dnc_core::verdict::Verdict;
+use dnc_tests::cluster::Contact;
 use dnc_tests::grpc::{Router, verdict};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
@@ -31,7 +31,7 @@ const BULK: usize = 1_000;
 /// The numbers, and who asks for them.
 pub struct Watch {
     tenant: &'static str,
-    routers: Vec<SocketAddr>,
+    routers: Vec<Contact>,
     kept: Arc<Mutex<Kept>>,
     found: Shared,
     stop: CancellationToken,
@@ -53,10 +53,10 @@ type Watched = (PhoneNumber, u64);
 
 impl Watch {
     /// Begins to ask every router, in the name of a tenant.
-    pub fn begin(routers: &[SocketAddr], tenant: &'static str) -> Watch {
+    pub fn begin(routers: &[Contact], tenant: &'static str) -> Watch {
         let (kept, found, stop) = (Arc::<Mutex<Kept>>::default(), Shared::default(), CancellationToken::new());
         let asking = routers.iter().map(|at| {
-            let (at, kept, found, stop) = (*at, Arc::clone(&kept), found.clone(), stop.clone());
+            let (at, kept, found, stop) = (at.clone(), Arc::clone(&kept), found.clone(), stop.clone());
             tokio::spawn(async move {
                 let ended = stop.run_until_cancelled(ask_on(at, tenant, &kept, &found)).await;
                 debug_assert!(ended.is_none(), "it asks for ever");
@@ -79,9 +79,9 @@ impl Watch {
         }
         let all: Vec<Watched> = lock(&self.kept).since.iter().map(|(number, since)| (*number, *since)).collect();
         for at in &self.routers {
-            let Ok(Ok(router)) = timeout(ANSWER_LIMIT, Router::connect(*at)).await else { continue };
+            let Ok(Ok(router)) = timeout(ANSWER_LIMIT, at.connect()).await else { continue };
             for numbers in all.chunks(BULK) {
-                let _ = look(&router, *at, self.tenant, numbers, &self.kept, &self.found).await;
+                let _ = look(&router, at, self.tenant, numbers, &self.kept, &self.found).await;
             }
         }
         Ok(self.found.read())
@@ -136,7 +136,7 @@ fn lock(kept: &Mutex<Kept>) -> std::sync::MutexGuard<'_, Kept> {
 }
 
 /// Asks one router, again and again.
-async fn ask_on(at: SocketAddr, tenant: &str, kept: &Mutex<Kept>, found: &Shared) {
+async fn ask_on(at: Contact, tenant: &str, kept: &Mutex<Kept>, found: &Shared) {
     let mut connected: Option<Router> = None;
     for round in 0.. {
         // The pace of this workload, not a wait for anything.
@@ -147,13 +147,13 @@ async fn ask_on(at: SocketAddr, tenant: &str, kept: &Mutex<Kept>, found: &Shared
         }
         let router = match connected.take() {
             Some(router) => router,
-            None => match timeout(ANSWER_LIMIT, Router::connect(at)).await {
+            None => match timeout(ANSWER_LIMIT, at.connect()).await {
                 Ok(Ok(router)) => router,
                 _ => continue,
             },
         };
         // How often checks fail is counted by the workload.
-        if look(&router, at, tenant, &numbers, kept, found).await.is_ok() {
+        if look(&router, &at, tenant, &numbers, kept, found).await.is_ok() {
             connected = Some(router);
         }
     }
@@ -162,7 +162,7 @@ async fn ask_on(at: SocketAddr, tenant: &str, kept: &Mutex<Kept>, found: &Shared
 /// Asks once. What was let go of meanwhile, or is unknown, is not judged.
 async fn look(
     router: &Router,
-    at: SocketAddr,
+    at: &Contact,
     tenant: &str,
     asked: &[Watched],
     kept: &Mutex<Kept>,

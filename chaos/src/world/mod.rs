@@ -7,7 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use dnc_tests::cluster::{Network, Place, Places, Victim};
+use dnc_tests::cluster::{Credentials, Guarded, Network, Place, Places, Victim};
 use dnc_tests::command::{fed, run};
 
 pub use self::links::{Harm, Links};
@@ -27,15 +27,18 @@ pub struct World {
     /// Dropped after the relays, which run in it.
     network: Network,
     dress: Box<dyn LaunchWrapper>,
+    /// None in the clear.
+    guarded: Option<Guarded>,
 }
 
 // === impl World ===
 
 impl World {
     /// An empty world: the bridge and the clients' link. An error where namespaces or nftables are not to be had.
-    pub fn new(dress: Box<dyn LaunchWrapper>) -> Result<World> {
+    pub fn new(dress: Box<dyn LaunchWrapper>, secured: bool) -> Result<World> {
         run("nft", &["--version"]).context("harm a network: this needs nft")?;
-        Ok(World { links: Links::default(), relay: None, relays: Vec::new(), network: Network::new()?, dress })
+        let guarded = secured.then(Guarded::new).transpose()?;
+        Ok(World { links: Links::default(), relay: None, relays: Vec::new(), network: Network::new()?, dress, guarded })
     }
 
     /// Makes the network as `links` say, and makes sure that it is so.
@@ -100,6 +103,13 @@ impl Places for World {
     fn place(&mut self, process: Victim, data: &Path) -> Result<Place> {
         let mut place = self.network.place(process, data)?;
         place.around.variables.extend(self.dress.dress(process, data)?);
-        Ok(place)
+        match &mut self.guarded {
+            Some(guarded) => guarded.secure(process, data, place),
+            None => Ok(place),
+        }
+    }
+
+    fn credentials(&self) -> Option<Credentials> {
+        self.guarded.as_ref()?.credentials()
     }
 }

@@ -5,6 +5,7 @@
 //! unless [`Cluster::passed`] was called. Only one cluster runs on a machine at a time: they measure
 //! time, and would disturb each other.
 
+mod credentials;
 mod dev;
 mod fault;
 mod guarded;
@@ -24,12 +25,13 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use tempfile::TempDir;
 
+pub use self::credentials::{Contact, Credentials};
 pub use self::dev::Dev;
 pub use self::fault::{Fault, Recovery};
 pub use self::guarded::Guarded;
 pub use self::network::Network;
 pub use self::places::{Loopback, LoopbackWith, Place, Places};
-pub use self::replicas::{ClusterName, ReplicaState, connect, replicas_of};
+pub use self::replicas::{ClusterName, ReplicaState};
 pub use self::secured::{Issuing, Securable, Secured};
 pub use self::upgrade::wait_healthy;
 use crate::process::{Process, Role};
@@ -64,6 +66,7 @@ pub struct Cluster {
     /// Routers.
     pub routers: Vec<Process>,
     binary: PathBuf,
+    credentials: Option<Credentials>,
     folder: Option<TempDir>,
     // Let go last: the next cluster may start when all processes have ended.
     _alone: Option<lock::Alone>,
@@ -158,6 +161,7 @@ impl Cluster {
             nodes: Vec::new(),
             routers: Vec::new(),
             binary: plan.binary,
+            credentials: places.credentials(),
             folder: Some(folder),
             _alone: None,
         };

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 
-use super::Victim;
+use super::{Credentials, Victim};
 use crate::binary;
 use crate::ports;
 use crate::process::{Around, Role};
@@ -31,6 +31,11 @@ pub trait Places {
     /// The program of all of them.
     fn binary(&self) -> Result<PathBuf> {
         binary::dnc()
+    }
+
+    /// What they ask of a test, once they have their places.
+    fn credentials(&self) -> Option<Credentials> {
+        None
     }
 }
 

@@ -12,14 +12,12 @@ use dnc_proto::CLUSTER_KEY;
 use dnc_proto::internal::meta_service_client::MetaServiceClient;
 use dnc_proto::internal::node_service_client::NodeServiceClient;
 use dnc_proto::internal::{ReplicasRequest, ReplicasResponse, WatchRequest, watch_event};
-use tonic::transport::{Channel, Endpoint};
+use dnc_tls::Role;
+use tonic::transport::Channel;
 
-use super::{Cluster, url};
-use crate::grpc::Router;
+use super::Cluster;
+use super::credentials::CALL_LIMIT;
 use crate::wait::until;
-
-/// How long a node may take to answer; checksums read all that it holds.
-const CALL_LIMIT: Duration = Duration::from_secs(20);
 
 /// How long replicas may take until they have all entries, after writes have ended.
 const LEVEL_LIMIT: Duration = Duration::from_secs(60);
@@ -62,7 +60,10 @@ impl Cluster {
     pub async fn catalog(&self) -> Result<Catalog> {
         let mut last = None;
         for voter in &self.meta {
-            match catalog_of(voter.grpc).await {
+            match catalog_of(self.channel(voter.grpc, Role::Meta)?)
+                .await
+                .with_context(|| format!("ask {}", voter.name()))
+            {
                 Ok(catalog) => return Ok(catalog),
                 Err(error) => last = Some(error),
             }
@@ -74,8 +75,8 @@ impl Cluster {
     /// routers know it: from then on the catalog changes when somebody changes it.
     pub async fn wait_settled(&self) -> Result<()> {
         let mut routers = Vec::new();
-        for router in &self.routers {
-            routers.push(Router::connect(router.grpc).await?);
+        for router in self.contacts() {
+            routers.push(router.connect().await?);
         }
         until(LEVEL_LIMIT, "the feature level to rise", || async {
             let catalog = self.catalog().await?;
@@ -104,7 +105,8 @@ impl Cluster {
     ) -> Result<BTreeMap<u32, BTreeMap<usize, ReplicaState>>> {
         let mut shards: BTreeMap<u32, BTreeMap<usize, ReplicaState>> = BTreeMap::new();
         for node in &self.nodes {
-            let answer = replicas_of(node.grpc, name, checksums)
+            let answer = self
+                .replicas_of(node.grpc, name, checksums)
                 .await
                 .with_context(|| format!("ask {} for its replicas", node.name()))?;
             for replica in answer.replicas {
@@ -127,7 +129,7 @@ impl Cluster {
     pub async fn led(&self, name: &ClusterName) -> BTreeMap<usize, usize> {
         let mut led = BTreeMap::new();
         for node in &self.nodes {
-            if let Ok(answer) = replicas_of(node.grpc, name, false).await {
+            if let Ok(answer) = self.replicas_of(node.grpc, name, false).await {
                 led.insert(node.index, answer.replicas.iter().filter(|r| r.leader == answer.node).count());
             }
         }
@@ -240,19 +242,19 @@ impl Cluster {
         }
         Ok(suppressions)
     }
+
+    /// The replicas of one node.
+    pub async fn replicas_of(&self, node: SocketAddr, name: &ClusterName, checksums: bool) -> Result<ReplicasResponse> {
+        let request = name.request(ReplicasRequest { checksums })?;
+        let answer = NodeServiceClient::new(self.channel(node, Role::Node)?).replicas(request).await?;
+        Ok(answer.into_inner())
+    }
 }
 
-/// The replicas of one node.
-pub async fn replicas_of(node: SocketAddr, name: &ClusterName, checksums: bool) -> Result<ReplicasResponse> {
-    let request = name.request(ReplicasRequest { checksums })?;
-    let answer = NodeServiceClient::new(connect(node).await?).replicas(request).await?;
-    Ok(answer.into_inner())
-}
-
-async fn catalog_of(voter: SocketAddr) -> Result<Catalog> {
+async fn catalog_of(voter: Channel) -> Result<Catalog> {
     let request = WatchRequest::default();
     let asking = async {
-        let mut client = MetaServiceClient::new(connect(voter).await?);
+        let mut client = MetaServiceClient::new(voter);
         let mut events = client.watch(request).await?.into_inner();
         while let Some(event) = events.message().await? {
             if let Some(watch_event::Event::Snapshot(bytes)) = event.event {
@@ -261,17 +263,5 @@ async fn catalog_of(voter: SocketAddr) -> Result<Catalog> {
         }
         bail!("the watch ended without a catalog")
     };
-    tokio::time::timeout(CALL_LIMIT, asking)
-        .await
-        .with_context(|| format!("no catalog from {voter} within {CALL_LIMIT:?}"))?
-}
-
-/// A connection to one process, with a deadline on each call.
-pub async fn connect(address: SocketAddr) -> Result<Channel> {
-    Endpoint::from_shared(url(address))?
-        .connect_timeout(Duration::from_secs(2))
-        .timeout(CALL_LIMIT)
-        .connect()
-        .await
-        .with_context(|| format!("connect to {address}"))
+    tokio::time::timeout(CALL_LIMIT, asking).await.with_context(|| format!("no catalog within {CALL_LIMIT:?}"))?
 }

@@ -26,6 +26,13 @@ pub struct Securable(pub Authority);
 /// Puts each process on an address of its own. Voters have the CA in this folder, and issue the certificates of the others.
 pub struct Issuing(pub PathBuf);
 
+/// Whom a certificate names.
+pub(super) struct Holder {
+    role: TlsRole,
+    name: String,
+    host: IpAddr,
+}
+
 /// Where a process lives: of loopback there is more than 127.0.0.1.
 fn host(process: Victim) -> IpAddr {
     let net = match process.role {
@@ -35,14 +42,6 @@ fn host(process: Victim) -> IpAddr {
     };
     let host = u8::try_from(process.index + 1).expect("a cluster of tests is small");
     Ipv4Addr::new(127, 0, net, host).into()
-}
-
-fn role(process: Victim) -> TlsRole {
-    match process.role {
-        Role::Meta => TlsRole::Meta,
-        Role::Node => TlsRole::Node,
-        Role::Router => TlsRole::Router,
-    }
 }
 
 /// The files of a process that keeps its data there.
@@ -58,16 +57,43 @@ pub fn trust(data: &Path, trusted: &[&Authority]) -> Result<()> {
 
 /// Gives a process a certificate of this CA that is good for so many days.
 pub fn certify(process: Victim, data: &Path, ca: &Authority, days: u32) -> Result<()> {
-    let name = format!("{}-{}", process.role.word(), process.index);
-    let issued = ca.issue(role(process), &name, &[host(process).to_string()], DAY * days)?;
-    let files = files(data);
-    replace(&files.cert, &issued.cert)?;
-    replace(&files.key, &issued.key)
+    Holder::of(process, host(process)).certify(data, ca, days)
 }
 
 fn replace(path: &Path, text: &str) -> Result<()> {
     let new = path.with_extension("new");
     fs::write(&new, text).and_then(|()| fs::rename(&new, path)).with_context(|| format!("write {}", path.display()))
+}
+
+// === impl Holder ===
+
+impl Holder {
+    pub(super) fn of(process: Victim, host: IpAddr) -> Holder {
+        let role = match process.role {
+            Role::Meta => TlsRole::Meta,
+            Role::Node => TlsRole::Node,
+            Role::Router => TlsRole::Router,
+        };
+        Holder { role, name: format!("{role}-{}", process.index), host }
+    }
+
+    pub(super) fn operator(host: IpAddr) -> Holder {
+        Holder { role: TlsRole::Operator, name: "tests".into(), host }
+    }
+
+    /// Writes all of its [`files`].
+    pub(super) fn equip(&self, data: &Path, ca: &Authority) -> Result<()> {
+        fs::create_dir_all(files(data).cert.parent().context("it has a folder")?)?;
+        trust(data, &[ca])?;
+        self.certify(data, ca, 20)
+    }
+
+    fn certify(&self, data: &Path, ca: &Authority, days: u32) -> Result<()> {
+        let issued = ca.issue(self.role, &self.name, &[self.host.to_string()], DAY * days)?;
+        let files = files(data);
+        replace(&files.cert, &issued.cert)?;
+        replace(&files.key, &issued.key)
+    }
 }
 
 // === impl Secured ===
@@ -85,7 +111,7 @@ pub fn authority(days: u32) -> Result<Authority> {
 }
 
 /// An address of its own on loopback.
-fn apart(process: Victim, data: &Path) -> Result<Place> {
+pub(super) fn apart(process: Victim, data: &Path) -> Result<Place> {
     let mut place = Loopback.place(process, data)?;
     let at = |address: SocketAddr| SocketAddr::new(host(process), address.port());
     (place.grpc, place.raft) = (at(place.grpc), at(place.raft));
@@ -96,7 +122,7 @@ fn apart(process: Victim, data: &Path) -> Result<Place> {
 }
 
 /// What tells a process of its files.
-fn variables(data: &Path) -> [(&'static str, String); 3] {
+pub(super) fn variables(data: &Path) -> [(&'static str, String); 3] {
     let Files { cert, key, ca } = files(data);
     [("DNC_TLS__CERT", cert), ("DNC_TLS__KEY", key), (TLS_CA, ca)]
         .map(|(name, path)| (name, path.display().to_string()))
@@ -114,9 +140,7 @@ impl Places for Secured {
 
 impl Securable {
     fn place_with(ca: &Authority, process: Victim, data: &Path) -> Result<Place> {
-        fs::create_dir_all(files(data).cert.parent().context("it has a folder")?)?;
-        trust(data, &[ca])?;
-        certify(process, data, ca, 20)?;
+        Holder::of(process, host(process)).equip(data, ca)?;
         apart(process, data)
     }
 }

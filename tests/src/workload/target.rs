@@ -9,6 +9,7 @@ use dnc_core::verdict::Verdict;
 use dnc_proto::v1;
 use tonic::Code;
 
+use crate::cluster::Contact;
 use crate::grpc;
 use crate::history::{Outcome, TWO_REVISIONS};
 
@@ -37,17 +38,17 @@ pub struct Routers {
 
 impl Routers {
     /// Tries these routers, the first one first.
-    pub fn new(urls: &[String]) -> Result<Routers> {
-        Ok(Routers { client: Client::new(urls)? })
+    pub fn new(contacts: &[Contact]) -> Result<Routers> {
+        Ok(Routers { client: Contact::client(contacts)? })
     }
 
     /// One for each of so many clients, each with connections of its own; every router is the first one of some.
-    pub fn for_clients(urls: &[String], clients: u32) -> Result<Vec<Routers>> {
-        let mut urls = urls.to_vec();
+    pub fn for_clients(contacts: &[Contact], clients: u32) -> Result<Vec<Routers>> {
+        let mut contacts = contacts.to_vec();
         (0..clients)
             .map(|_| {
-                let routers = Routers::new(&urls);
-                urls.rotate_left(1);
+                let routers = Routers::new(&contacts);
+                contacts.rotate_left(1);
                 routers
             })
             .collect()

@@ -10,7 +10,7 @@ use dnc_proto::internal::node_service_client::NodeServiceClient;
 use dnc_proto::internal::{CatalogCopy, GetCatalogRequest, NodeCheckRequest};
 use dnc_proto::v1;
 use dnc_proto::v1::import_request::Part;
-use dnc_tests::cluster::{Cluster, ClusterName, LOG_FILTER, Size, connect, replicas_of};
+use dnc_tests::cluster::{Cluster, ClusterName, LOG_FILTER, Size};
 use dnc_tests::grpc::{Upload, into_registry, parts, verdict};
 use dnc_tests::http;
 use dnc_tests::numbers::{self, Numbers};
@@ -283,14 +283,14 @@ async fn a_process_of_another_cluster_is_refused() -> Result<()> {
             Some(stranger) => stranger.request(message)?,
             None => tonic::Request::new(message),
         };
-        let answer = NodeServiceClient::new(connect(node).await?).check(request).await;
+        let answer = NodeServiceClient::new(cluster.channel(node, dnc_tls::Role::Node)?).check(request).await;
         refused(answer, Code::FailedPrecondition, &["cluster", &name.0])?;
     }
     let asked = stranger.request(GetCatalogRequest { newer_than: 0 })?;
-    let answer = NodeServiceClient::new(connect(node).await?).get_catalog(asked).await;
+    let answer = NodeServiceClient::new(cluster.channel(node, dnc_tls::Role::Node)?).get_catalog(asked).await;
     refused(answer, Code::FailedPrecondition, &["cluster", &name.0])?;
-    ensure!(replicas_of(node, &stranger, false).await.is_err());
-    ensure!(replicas_of(node, &name, false).await.is_ok(), "its own name is taken");
+    ensure!(cluster.replicas_of(node, &stranger, false).await.is_err());
+    ensure!(cluster.replicas_of(node, &name, false).await.is_ok(), "its own name is taken");
 
     let mut other = Cluster::start_beside(Size { meta: 1, nodes: 3, routers: 0 }, LOG_FILTER).await?;
     ensure!(other.name().await? != name, "two clusters have two names");
@@ -299,7 +299,9 @@ async fn a_process_of_another_cluster_is_refused() -> Result<()> {
     foreign.revision += 1_000_000;
     let copy = CatalogCopy { revision: foreign.revision, catalog: codec::encode(&foreign) };
     for named in [&name, &stranger] {
-        let answer = NodeServiceClient::new(connect(node).await?).offer_catalog(named.request(copy.clone())?).await;
+        let answer = NodeServiceClient::new(cluster.channel(node, dnc_tls::Role::Node)?)
+            .offer_catalog(named.request(copy.clone())?)
+            .await;
         refused(answer, Code::FailedPrecondition, &["cluster"])?;
     }
 

@@ -24,8 +24,8 @@ async fn no_check_fails_and_nothing_is_lost_while_each_process_is_killed_and_the
     let name = cluster.name().await?;
     let imported = cluster.import(&numbers.list_files()).await?;
     ensure!(imported.numbers == numbers.listed.len() as u64, "{imported:?}");
-    let urls = cluster.router_urls();
-    let workload = Workload::start(Routers::for_clients(&urls, load.clients)?, numbers, load);
+    let contacts = cluster.contacts();
+    let workload = Workload::start(Routers::for_clients(&contacts, load.clients)?, numbers, load);
     let victims = cluster.size().victims();
     for fault in [Fault::Kill { down: DOWN }, Fault::Pause { still: STILL }] {
         for victim in &victims {
@@ -36,7 +36,7 @@ async fn no_check_fails_and_nothing_is_lost_while_each_process_is_killed_and_the
     }
     let history = workload.stop().await?;
     cluster.wait_level(&name).await?;
-    let report = history.judge(&Routers::new(&urls)?).await;
+    let report = history.judge(&Routers::new(&contacts)?).await;
     println!("{report}");
     ensure!(report.holds(), "{report}");
     // The clients must have been at it all the time, or nothing was shown.
@@ -105,8 +105,8 @@ async fn a_suppression_that_goes_behind_the_clients_backs_is_noticed() -> Result
     let numbers = Numbers::for_clients(load.clients as usize);
     let cluster = Cluster::start().await?;
     cluster.import(&numbers.list_files()).await?;
-    let urls = cluster.router_urls();
-    let workload = Workload::start(Routers::for_clients(&urls, load.clients)?, numbers.clone(), load);
+    let contacts = cluster.contacts();
+    let workload = Workload::start(Routers::for_clients(&contacts, load.clients)?, numbers.clone(), load);
     until(Duration::from_secs(30), "some suppressions", || async {
         Ok((workload.report().counts.suppressed > 50).then_some(()))
     })
@@ -117,7 +117,7 @@ async fn a_suppression_that_goes_behind_the_clients_backs_is_noticed() -> Result
     for number in numbers.own.iter().flatten() {
         router.release(&number.to_string(), "").await.context("release")?;
     }
-    let report = workload.stop().await?.judge(&Routers::new(&urls)?).await;
+    let report = workload.stop().await?.judge(&Routers::new(&contacts)?).await;
     ensure!(report.count(Kind::FalseClear) > 0 && report.count(Kind::Lost) > 0, "not noticed: {report}");
     ensure!(report.count(Kind::FailedCheck) == 0, "{report}");
     cluster.passed()

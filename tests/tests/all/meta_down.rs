@@ -21,8 +21,8 @@ async fn checks_and_suppressions_go_on_without_the_meta_group() -> Result<()> {
     let name = cluster.name().await?;
     cluster.import(&numbers.list_files()).await?;
     let revision = cluster.router(0).await?.registries().await?.revision;
-    let urls = cluster.router_urls();
-    let workload = Workload::start(Routers::for_clients(&urls, load.clients)?, numbers.clone(), load);
+    let contacts = cluster.contacts();
+    let workload = Workload::start(Routers::for_clients(&contacts, load.clients)?, numbers.clone(), load);
 
     cluster.meta.iter_mut().try_for_each(dnc_tests::process::Process::kill9)?;
     more(&workload).await?;
@@ -60,7 +60,7 @@ async fn checks_and_suppressions_go_on_without_the_meta_group() -> Result<()> {
     more(&workload).await?;
     let history = workload.stop().await?;
     cluster.wait_level(&name).await?;
-    let report = history.judge(&Routers::new(&urls)?).await;
+    let report = history.judge(&Routers::new(&contacts)?).await;
     println!("{report}");
     ensure!(report.holds(), "{report}");
     cluster.compare_replicas(&name).await?;

@@ -11,7 +11,7 @@ use dnc_proto::v1::{
     ApplyPlanRequest, BulkCheckRequest, BulkGrantExemptionsRequest, BulkItem, DrainNodeRequest, GrantExemptionRequest,
     PlanProgress, ReplaceNodeRequest, Verdict,
 };
-use dnc_tests::cluster::{Cluster, ClusterName, READY_LIMIT, Victim};
+use dnc_tests::cluster::{Cluster, ClusterName, Contact, READY_LIMIT, Victim};
 use dnc_tests::numbers::{Numbers, covered, list_file, number, today};
 use dnc_tests::process::Role;
 use dnc_tests::wait::until;
@@ -38,7 +38,7 @@ struct Exempted {
 struct Busy {
     cluster: Cluster,
     name: ClusterName,
-    urls: Vec<String>,
+    contacts: Vec<Contact>,
     client: Client,
     workload: Workload,
     exempted: Exempted,
@@ -224,11 +224,11 @@ impl Busy {
             file.text.push_str(&list_file(today(), area_code, &[*number]).text);
         }
         cluster.import(&files).await?;
-        let urls = cluster.router_urls();
-        let client = Client::new(&urls)?;
+        let contacts = cluster.contacts();
+        let client = Contact::client(&contacts)?;
         let exempted = Exempted::start(client.clone(), &exempted).await?;
-        let workload = Workload::start(Routers::for_clients(&urls, load.clients)?, numbers, load);
-        Ok(Busy { cluster, name, urls, client, workload, exempted })
+        let workload = Workload::start(Routers::for_clients(&contacts, load.clients)?, numbers, load);
+        Ok(Busy { cluster, name, contacts, client, workload, exempted })
     }
 
     async fn progress(&self, plan: &PlanProgress) -> Result<PlanProgress> {
@@ -278,7 +278,7 @@ impl Busy {
         self.exempted.stop().await?;
         let history = self.workload.stop().await?;
         self.cluster.wait_level_of(&self.name, replicas).await?;
-        let report = history.judge(&Routers::new(&self.urls)?).await;
+        let report = history.judge(&Routers::new(&self.contacts)?).await;
         ensure!(report.holds(), "{report}");
         ensure!(report.counts.checks > 1_000 && report.counts.suppressed > 20, "too little load: {report}");
         let entries = self.cluster.compare_replicas_of(&self.name, replicas).await?;

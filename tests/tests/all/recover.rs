@@ -10,7 +10,7 @@ use dnc_core::ids::NodeId;
 use dnc_core::number::PhoneNumber;
 use dnc_core::verdict::{Cause, Verdict};
 use dnc_proto::v1::RecoverShardsRequest;
-use dnc_tests::cluster::{Cluster, ClusterName, READY_LIMIT, replicas_of};
+use dnc_tests::cluster::{Cluster, ClusterName, Contact, Guarded, READY_LIMIT, Size};
 use dnc_tests::grpc::Router;
 use dnc_tests::numbers::Numbers;
 use dnc_tests::wait::until;
@@ -53,8 +53,7 @@ async fn suppress(router: &Router, numbers: &[PhoneNumber]) -> Result<()> {
 }
 
 /// A cluster with a list and the first opt-outs, all replicas level.
-async fn begun() -> Result<(Cluster, Numbers)> {
-    let cluster = Cluster::start().await?;
+async fn begun(cluster: Cluster) -> Result<(Cluster, Numbers)> {
     let numbers = Numbers::for_clients(1);
     cluster.import(&numbers.list_files()).await?;
     suppress(&cluster.router(0).await?, &numbers.own[0][..NUMBERS]).await?;
@@ -109,7 +108,7 @@ async fn dnc(cluster: &Cluster, arguments: &[&str]) -> Result<(Value, String)> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn shards_go_on_from_one_replica_and_who_was_given_up_is_never_believed_again() -> Result<()> {
-    let (mut cluster, numbers) = begun().await?;
+    let (mut cluster, numbers) = begun(Cluster::start().await?).await?;
     let name = cluster.name().await?;
     let (router, client) = (cluster.router(0).await?, Client::new(cluster.router_urls())?);
     let (before, after) = numbers.own[0][..2 * NUMBERS].split_at(NUMBERS);
@@ -167,7 +166,7 @@ async fn shards_go_on_from_one_replica_and_who_was_given_up_is_never_believed_ag
     for node in [1, 2] {
         let (address, data) = (cluster.nodes[node].grpc, cluster.nodes[node].data.clone());
         until(READY_LIMIT, "a node that was given up to join as another", || async {
-            let id = replicas_of(address, &name, false).await?.node;
+            let id = cluster.replicas_of(address, &name, false).await?.node;
             Ok((!gone.contains(&id)).then_some(()))
         })
         .await?;
@@ -187,7 +186,7 @@ async fn shards_go_on_from_one_replica_and_who_was_given_up_is_never_believed_ag
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_recovery_goes_on_whoever_dies_between_its_steps() -> Result<()> {
-    let (mut cluster, numbers) = begun().await?;
+    let (mut cluster, numbers) = begun(Cluster::start().await?).await?;
     let name = cluster.name().await?;
     let (router, client) = (cluster.router(0).await?, Client::new(cluster.router_urls())?);
     let (before, after) = numbers.own[0][..2 * NUMBERS].split_at(NUMBERS);
@@ -236,5 +235,41 @@ async fn a_recovery_goes_on_whoever_dies_between_its_steps() -> Result<()> {
     }
     cluster.wait_level(&name).await?;
     ensure!(cluster.compare_replicas(&name).await? > 0, "the replicas are equal because they are empty");
+    cluster.passed()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_secured_cluster_is_recovered_with_an_operators_certificate_and_not_with_a_routers() -> Result<()> {
+    let mut guarded = Guarded::new()?;
+    let size = Size { meta: 1, ..Size::default() };
+    let (mut cluster, numbers) = begun(Cluster::start_in(size, &mut guarded).await?).await?;
+    let (before, after) = numbers.own[0][..2 * NUMBERS].split_at(NUMBERS);
+    let contacts = cluster.contacts();
+    let (router, client) = (contacts[0].connect().await?, Contact::client([&contacts[0]])?);
+    cluster.nodes[1..].iter_mut().try_for_each(dnc_tests::process::Process::kill9)?;
+    let preview = until(READY_LIMIT, "the shards to be without a majority", || async {
+        Ok(Some(client.preview_recovery().await?).filter(|preview| preview.gone.len() == 2))
+    })
+    .await?;
+    let named = RecoverShardsRequest {
+        shards: preview.shards.iter().map(|shard| shard.shard).collect(),
+        gone: preview.gone.iter().map(|node| node.node).collect(),
+        why: "two volumes were lost".into(),
+        ..none()
+    };
+    let refused = client.recover_shards(named.clone()).await.err().context("a router has recovered shards")?;
+    let is_denied = refused.status().is_some_and(|status| status.code() == tonic::Code::FailedPrecondition);
+    ensure!(is_denied && refused.to_string().contains("operator"), "{refused}");
+
+    // It starts while no shard has a majority, as it must on that day.
+    cluster.routers[1].kill9()?;
+    guarded.promote(&cluster, 1)?;
+    cluster.routers[1].run()?;
+    let operator = Contact::client([&contacts[1]])?;
+    until(READY_LIMIT, "the operator's router", || async { Ok(Some(operator.preview_recovery().await?)) }).await?;
+    operator.recover_shards(named).await.context("recover the shards")?;
+    all_listed(&router, before, "what was acknowledged before").await?;
+    suppress(&router, after).await?;
+    all_listed(&router, after, "what was acknowledged after").await?;
     cluster.passed()
 }

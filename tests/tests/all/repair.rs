@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use dnc_core::catalog::Repair;
 use dnc_core::ids::NodeId;
-use dnc_tests::cluster::{Cluster, ClusterName, LoopbackWith, READY_LIMIT, Size, replicas_of};
+use dnc_tests::cluster::{Cluster, ClusterName, LoopbackWith, READY_LIMIT, Size};
 use dnc_tests::numbers::Numbers;
 use dnc_tests::process::Role;
 use dnc_tests::wait::until;
@@ -71,7 +71,7 @@ fn flip(data: &Path, extension: &str, part: usize) -> Result<()> {
 }
 
 async fn id_of(cluster: &Cluster, name: &ClusterName, node: usize) -> Result<NodeId> {
-    Ok(replicas_of(cluster.nodes[node].grpc, name, false).await?.node)
+    Ok(cluster.replicas_of(cluster.nodes[node].grpc, name, false).await?.node)
 }
 
 /// Waits until a node has been replaced by itself, and all shards are whole.
@@ -97,8 +97,8 @@ async fn damaged_nodes_are_whole_again_by_themselves_while_the_others_serve() ->
     let mut cluster = Cluster::start_in(Size::default(), &mut { SCRUBBING }).await?;
     let name = cluster.name().await?;
     cluster.import(&numbers.list_files()).await?;
-    let urls = cluster.router_urls();
-    let workload = Workload::start(Routers::for_clients(&urls, load.clients)?, numbers, load);
+    let contacts = cluster.contacts();
+    let workload = Workload::start(Routers::for_clients(&contacts, load.clients)?, numbers, load);
     for (node, damage) in [Damage::TablesAndLog, Damage::Tables, Damage::Gone].into_iter().enumerate() {
         // A start makes tables of what is in the log.
         cluster.nodes[node].restart(READY_LIMIT).await?;
@@ -112,7 +112,7 @@ async fn damaged_nodes_are_whole_again_by_themselves_while_the_others_serve() ->
     }
     let history = workload.stop().await?;
     cluster.wait_level(&name).await?;
-    let report = history.judge(&Routers::new(&urls)?).await;
+    let report = history.judge(&Routers::new(&contacts)?).await;
     ensure!(report.holds(), "{report}");
     ensure!(report.counts.checks > 2_000 && report.counts.suppressed > 100, "too little load: {report}");
     ensure!(cluster.compare_replicas(&name).await? > 0, "the replicas are equal because they are empty");

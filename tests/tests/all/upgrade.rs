@@ -51,7 +51,7 @@ async fn a_cluster_that_is_stopped_for_an_upgrade_keeps_all_that_it_acknowledged
     let mut cluster = Cluster::start_in(Size::default(), &mut Program(old)).await?;
     cluster.import(&numbers.list_files()).await?;
     let questions = fill(cluster.routers[0].http).await?;
-    let workload = Workload::start(Routers::for_clients(&cluster.router_urls(), load.clients)?, numbers, load);
+    let workload = Workload::start(Routers::for_clients(&cluster.contacts(), load.clients)?, numbers, load);
     until(WRITE_LIMIT, "opt-outs", || async { Ok((workload.report().counts.suppressed > 100).then_some(())) }).await?;
     let history = workload.stop().await?;
     let before = answers::ask(cluster.routers[0].http, questions).await?;
@@ -59,7 +59,7 @@ async fn a_cluster_that_is_stopped_for_an_upgrade_keeps_all_that_it_acknowledged
     let new = cluster.keep_binary(&dnc()?, "dnc-new")?;
     cluster.exchange_all(&new).await?;
     answers::ask_again(cluster.routers[1].http, &before).await?;
-    let report = history.judge(&Routers::new(&cluster.router_urls())?).await;
+    let report = history.judge(&Routers::new(&cluster.contacts())?).await;
     println!("{report}");
     ensure!(report.holds(), "{report}");
     cluster.compare_replicas(&cluster.name().await?).await?;
@@ -83,7 +83,7 @@ async fn no_check_fails_and_nothing_is_lost_while_a_cluster_is_upgraded_process_
     let questions = fill(cluster.routers[0].http).await?;
     let before = answers::ask(cluster.routers[0].http, questions).await?;
     let (old, new) = (cluster.binary().to_path_buf(), cluster.keep_binary(&new, "dnc-new")?);
-    let workload = Workload::start(Routers::for_clients(&cluster.router_urls(), load.clients)?, numbers, load);
+    let workload = Workload::start(Routers::for_clients(&cluster.contacts(), load.clients)?, numbers, load);
     // Routers, voters, nodes: as long as one node is old, the cluster does nothing that is new, and there is a way back.
     let mut victims = cluster.size().victims();
     victims.rotate_right(cluster.routers.len());
@@ -97,7 +97,7 @@ async fn no_check_fails_and_nothing_is_lost_while_a_cluster_is_upgraded_process_
     }
     let history = workload.stop().await?;
     answers::ask_again(cluster.routers[1].http, &before).await?;
-    let report = history.judge(&Routers::new(&cluster.router_urls())?).await;
+    let report = history.judge(&Routers::new(&cluster.contacts())?).await;
     println!("{report}");
     ensure!(report.holds(), "{report}");
     ensure!(report.counts.checks > 5_000 && report.counts.suppressed > 100, "too little load: {report}");
