@@ -106,14 +106,14 @@ pub async fn filters(Shared(state): Shared<State>) -> Json<v1::Filters> {
     Json(state.reports.filters().await)
 }
 
-/// Has the nodes read into memory what checks read, ahead of traffic. For operators.
+/// Says what the nodes hold in memory for checks. A node that is ready has all of it there. For operators.
 #[utoipa::path(
     post,
     path = "/internal/dnc/cache/warm",
     operation_id = "warm_caches",
     tag = "report",
     request_body = v1::WarmCacheRequest,
-    responses((status = 200, description = "What was read, by node.", body = v1::WarmCacheReport))
+    responses((status = 200, description = "What is held, by node.", body = v1::WarmCacheReport))
 )]
 pub async fn warm(
     Shared(state): Shared<State>,
