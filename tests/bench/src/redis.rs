@@ -79,13 +79,10 @@ impl Redis {
     pub async fn load(&self, list: &NationalList) -> Result<(u64, u64)> {
         let mut connection = self.connect(Wire::Clear).await?;
         let empty = connection.memory().await?;
-        let mut numbers = list.ascending().map(|number| number.to_u64()).peekable();
-        while numbers.peek().is_some() {
-            let some: Vec<u64> = numbers.by_ref().take(ADD_AT_ONCE).collect();
-            connection.command("SADD", ALL, &some);
-            connection.0.flush().await?;
-            ensure!(connection.integer().await? == some.len() as i64, "a number was there already");
-        }
+        let added = connection.add_all(list).await?;
+        ensure!(added == list.ascending().count() as i64, "a number was there already");
+        // A set that has grown moves one bucket to its new table with each access, and is slower and larger until all have moved.
+        ensure!(connection.add_all(list).await? == 0, "a number was lost");
         let one = connection.memory().await?;
         let mut numbers = list.ascending().map(|number| (number.block().0, u64::from(number.line()))).peekable();
         while let Some((block, line)) = numbers.next() {
@@ -161,6 +158,18 @@ fn with_tls(command: &mut Command, folder: &Path) -> Result<(u16, CaFile)> {
 // === impl Connection ===
 
 impl Connection {
+    /// Adds the numbers to the set of all; how many of them were new.
+    async fn add_all(&mut self, list: &NationalList) -> Result<i64> {
+        let (mut numbers, mut added) = (list.ascending().map(|number| number.to_u64()).peekable(), 0);
+        while numbers.peek().is_some() {
+            let some: Vec<u64> = numbers.by_ref().take(ADD_AT_ONCE).collect();
+            self.command("SADD", ALL, &some);
+            self.0.flush().await?;
+            added += self.integer().await?;
+        }
+        Ok(added)
+    }
+
     fn write(&mut self, how: How, asked: &[Query]) {
         match how {
             How::Many(_) => self.command("SMISMEMBER", ALL, asked.iter().map(|one| &one.digits)),

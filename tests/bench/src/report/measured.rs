@@ -56,6 +56,11 @@ pub struct Compared {
     pub peer_p99_us: Option<f64>,
 }
 
+/// The median of the rounds' own ratios: within a round both were measured one after the other, on a machine as fast.
+fn ratio(these: &[Rate], those: &[Rate]) -> f64 {
+    median(these.iter().zip(those).map(|(this, that)| this.per_second / that.per_second))
+}
+
 // === impl Series ===
 
 impl Series {
@@ -66,10 +71,8 @@ impl Series {
         }
     }
 
-    /// The median of what each round had left: both were measured one after the other there, on a machine as fast.
     fn secured_of_clear(&self) -> Option<f64> {
-        let both = self.clear.iter().zip(&self.secured);
-        (!self.secured.is_empty()).then(|| median(both.map(|(clear, secured)| secured.per_second / clear.per_second)))
+        (!self.secured.is_empty()).then(|| ratio(&self.secured, &self.clear))
     }
 
     fn last(&self) -> String {
@@ -136,7 +139,7 @@ impl Compared {
         Self {
             ours: all,
             peer: others,
-            ratio: others.map(|others| all / others),
+            ratio: peer.map(|rates| ratio(ours, rates)),
             ours_p50_us: of(ours, |rate| rate.p50_us),
             ours_p99_us: of(ours, |rate| rate.p99_us),
             peer_p50_us: peer.map(|rates| of(rates, |rate| rate.p50_us)),
@@ -163,10 +166,10 @@ pub mod tests {
     }
 
     #[test]
-    fn figures_are_medians_and_ratios_of_medians() {
-        let rows = measured([&[30.0, 10.0, 20.0], &[]], [&[5.0, 10.0, 15.0], &[]]).rows();
+    fn figures_are_medians_and_ratios_go_by_rounds() {
+        let rows = measured([&[30.0, 10.0, 20.0], &[]], [&[10.0, 2.0, 15.0], &[]]).rows();
         let clear = &rows[0].clear;
-        assert_eq!((clear.ours, clear.peer, clear.ratio), (20.0, Some(10.0), Some(2.0)));
+        assert_eq!((clear.ours, clear.peer, clear.ratio), (20.0, Some(10.0), Some(3.0)));
         assert!(rows[0].secured.is_none() && rows[0].ours_secured_of_clear.is_none());
         assert_eq!(measured([&[30.0], &[]], [&[], &[]]).rows()[0].clear.ratio, None);
     }
