@@ -12,7 +12,7 @@ use prost::Message;
 use serde::Deserialize;
 
 use crate::first_format;
-use crate::messages::Lacks;
+use crate::messages::MissingField;
 
 /// The encoding that is written.
 const VERSION: u8 = 2;
@@ -37,7 +37,7 @@ pub enum CodecError {
     Malformed(#[from] prost::DecodeError),
     /// The message does not say all that it must.
     #[error(transparent)]
-    Lacks(#[from] Lacks),
+    MissingField(#[from] MissingField),
 }
 
 /// A value that is kept on disk.
@@ -48,8 +48,8 @@ pub(crate) trait Stored: Sized {
     type First<'a>: Deserialize<'a>;
 
     fn to_message(&self) -> Self::Message;
-    fn from_message(message: Self::Message) -> Result<Self, Lacks>;
-    fn from_first(first: Self::First<'_>) -> Result<Self, Lacks>;
+    fn from_message(message: Self::Message) -> Result<Self, MissingField>;
+    fn from_first(first: Self::First<'_>) -> Result<Self, MissingField>;
 }
 
 /// Encodes a value.
@@ -107,7 +107,7 @@ mod tests {
         // Field 9, as a later release may have it.
         bytes.extend([0x4a, 0]);
         let refused = decode::<Entry>(&bytes).expect_err("it would make the replica differ from others");
-        assert!(matches!(refused, CodecError::Lacks(_)), "{refused:?}");
+        assert!(matches!(refused, CodecError::MissingField(_)), "{refused:?}");
     }
 
     #[test]
@@ -116,7 +116,7 @@ mod tests {
         assert!(matches!(decode::<Vote>(&[]), Err(CodecError::Unversioned)));
         assert!(matches!(decode::<Vote>(&[0, 1]), Err(CodecError::Unversioned)));
         assert!(matches!(decode::<Vote>(&good[..good.len() - 1]), Err(CodecError::Malformed(_))));
-        assert!(matches!(decode::<Vote>(&[VERSION]), Err(CodecError::Lacks(_))));
+        assert!(matches!(decode::<Vote>(&[VERSION]), Err(CodecError::MissingField(_))));
         // As release 0.1 would have written them: cut, and with something behind.
         assert!(matches!(decode::<Vote>(&[1, 7]), Err(CodecError::First(_))));
         assert!(matches!(decode::<Vote>(&[1, 7, 1, 3, 0, 9]), Err(CodecError::Trailing(1))));

@@ -13,7 +13,7 @@ use openraft::raft::{
 use prost::Message;
 
 use crate::codec::{self, Stored};
-use crate::messages::Lacks;
+use crate::messages::MissingField;
 use crate::raft_types::{
     Command, Entry, LogId, Payload, RaftMembership, SnapshotMeta, StoredMembership, Types, Vote, log_id,
 };
@@ -127,7 +127,7 @@ fn what_is_sent_stays_as_it_is_and_is_understood() {
     fn check<M, T>(golden: &mut Golden, name: &'static str, value: T)
     where
         M: Message + Default + Debug + PartialEq + From<T>,
-        T: TryFrom<M, Error = Lacks>,
+        T: TryFrom<M, Error = MissingField>,
     {
         let sent = M::from(value);
         golden.check(name, &sent.encode_to_vec(), |bytes| {

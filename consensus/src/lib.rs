@@ -88,7 +88,7 @@ pub use keyspace::Keyspace;
 pub use lease::{Claim, Lease, Moment};
 pub use machine::{Machine, Transition};
 pub use membership::MembershipChange;
-pub use messages::Lacks;
+pub use messages::MissingField;
 pub use network::pool::Peers;
 pub use read_view::ReadView;
 pub use recover::RecoverError;

@@ -16,7 +16,7 @@ use crate::wire;
 /// A message does not say what it cannot do without: its sender is broken, or of another release.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("{message} lacks {what}")]
-pub struct Lacks {
+pub struct MissingField {
     /// The message.
     pub message: &'static str,
     /// What it should say.
@@ -24,8 +24,12 @@ pub struct Lacks {
 }
 
 /// What a message must say.
-pub(crate) fn required<M, T: From<M>>(field: Option<M>, message: &'static str, what: &'static str) -> Result<T, Lacks> {
-    field.map(T::from).ok_or(Lacks { message, what })
+pub(crate) fn required<M, T: From<M>>(
+    field: Option<M>,
+    message: &'static str,
+    what: &'static str,
+) -> Result<T, MissingField> {
+    field.map(T::from).ok_or(MissingField { message, what })
 }
 
 /// What a message may leave out.
@@ -95,9 +99,9 @@ impl From<&StoredMembership> for wire::PlacedMembership {
 }
 
 impl TryFrom<wire::PlacedMembership> for StoredMembership {
-    type Error = Lacks;
+    type Error = MissingField;
 
-    fn try_from(placed: wire::PlacedMembership) -> Result<Self, Lacks> {
+    fn try_from(placed: wire::PlacedMembership) -> Result<Self, MissingField> {
         let membership = required(placed.membership, "a placed membership", "the membership")?;
         Ok(Self::new(optional(placed.at), membership))
     }
@@ -115,13 +119,13 @@ impl From<Entry> for wire::Entry {
 }
 
 /// The entry of a message.
-pub(crate) fn entry(message: wire::Entry) -> Result<Entry, Lacks> {
+pub(crate) fn entry(message: wire::Entry) -> Result<Entry, MissingField> {
     const ENTRY: &str = "a log entry";
     let payload = match message.payload {
         Some(wire::entry::Payload::Blank(_)) => Payload::Blank,
         Some(wire::entry::Payload::Command(command)) => Payload::Normal(Command(command)),
         Some(wire::entry::Payload::Membership(membership)) => Payload::Membership(membership.into()),
-        None => return Err(Lacks { message: ENTRY, what: "a payload that this release knows" }),
+        None => return Err(MissingField { message: ENTRY, what: "a payload that this release knows" }),
     };
     Ok(Entry { log_id: required(message.at, ENTRY, "its position")?, payload })
 }
@@ -140,9 +144,9 @@ impl From<AppendEntriesRequest<Types>> for wire::AppendRequest {
 }
 
 impl TryFrom<wire::AppendRequest> for AppendEntriesRequest<Types> {
-    type Error = Lacks;
+    type Error = MissingField;
 
-    fn try_from(request: wire::AppendRequest) -> Result<Self, Lacks> {
+    fn try_from(request: wire::AppendRequest) -> Result<Self, MissingField> {
         Ok(Self {
             vote: required(request.vote, "an append", "the leader's vote")?,
             prev_log_id: optional(request.previous),
@@ -165,15 +169,15 @@ impl From<StreamAppendResult<Types>> for wire::AppendResponse {
 }
 
 impl TryFrom<wire::AppendResponse> for StreamAppendResult<Types> {
-    type Error = Lacks;
+    type Error = MissingField;
 
-    fn try_from(response: wire::AppendResponse) -> Result<Self, Lacks> {
+    fn try_from(response: wire::AppendResponse) -> Result<Self, MissingField> {
         use wire::append_response::Answer;
         match response.answer {
             Some(Answer::Accepted(accepted)) => Ok(Ok(optional(accepted.upto))),
             Some(Answer::Conflict(at)) => Ok(Err(StreamAppendError::Conflict(at.into()))),
             Some(Answer::HigherVote(vote)) => Ok(Err(StreamAppendError::HigherVote(vote.into()))),
-            None => Err(Lacks { message: "the answer to an append", what: "what became of it" }),
+            None => Err(MissingField { message: "the answer to an append", what: "what became of it" }),
         }
     }
 }
@@ -190,9 +194,9 @@ impl From<AppendEntriesRequest<Types>> for wire::HeartbeatRequest {
 }
 
 impl TryFrom<wire::HeartbeatRequest> for AppendEntriesRequest<Types> {
-    type Error = Lacks;
+    type Error = MissingField;
 
-    fn try_from(request: wire::HeartbeatRequest) -> Result<Self, Lacks> {
+    fn try_from(request: wire::HeartbeatRequest) -> Result<Self, MissingField> {
         Ok(Self {
             vote: required(request.vote, "a heartbeat", "the leader's vote")?,
             prev_log_id: optional(request.previous),
@@ -218,15 +222,15 @@ impl From<AppendEntriesResponse<Types>> for wire::HeartbeatResponse {
 }
 
 impl TryFrom<wire::HeartbeatResponse> for AppendEntriesResponse<Types> {
-    type Error = Lacks;
+    type Error = MissingField;
 
-    fn try_from(response: wire::HeartbeatResponse) -> Result<Self, Lacks> {
+    fn try_from(response: wire::HeartbeatResponse) -> Result<Self, MissingField> {
         use wire::heartbeat_response::Answer;
         match response.answer {
             Some(Answer::Agreed(_)) => Ok(Self::Success),
             Some(Answer::Conflict(_)) => Ok(Self::Conflict),
             Some(Answer::HigherVote(vote)) => Ok(Self::HigherVote(vote.into())),
-            None => Err(Lacks { message: "the answer to a heartbeat", what: "whether the log agrees" }),
+            None => Err(MissingField { message: "the answer to a heartbeat", what: "whether the log agrees" }),
         }
     }
 }
@@ -244,9 +248,9 @@ impl From<VoteRequest<Types>> for wire::VoteRequest {
 }
 
 impl TryFrom<wire::VoteRequest> for VoteRequest<Types> {
-    type Error = Lacks;
+    type Error = MissingField;
 
-    fn try_from(request: wire::VoteRequest) -> Result<Self, Lacks> {
+    fn try_from(request: wire::VoteRequest) -> Result<Self, MissingField> {
         Ok(Self {
             vote: required(request.vote, "a request for a vote", "the candidate's vote")?,
             last_log_id: optional(request.last),
@@ -262,9 +266,9 @@ impl From<VoteResponse<Types>> for wire::VoteResponse {
 }
 
 impl TryFrom<wire::VoteResponse> for VoteResponse<Types> {
-    type Error = Lacks;
+    type Error = MissingField;
 
-    fn try_from(response: wire::VoteResponse) -> Result<Self, Lacks> {
+    fn try_from(response: wire::VoteResponse) -> Result<Self, MissingField> {
         Ok(Self {
             vote: required(response.vote, "the answer to a request for a vote", "the replica's vote")?,
             vote_granted: response.granted,
@@ -284,9 +288,9 @@ impl From<TransferLeaderRequest<Types>> for wire::TransferLeaderRequest {
 }
 
 impl TryFrom<wire::TransferLeaderRequest> for TransferLeaderRequest<Types> {
-    type Error = Lacks;
+    type Error = MissingField;
 
-    fn try_from(request: wire::TransferLeaderRequest) -> Result<Self, Lacks> {
+    fn try_from(request: wire::TransferLeaderRequest) -> Result<Self, MissingField> {
         let from = required(request.from_leader, "the transfer of a leadership", "the leader's vote")?;
         Ok(Self::new(from, request.to_node, optional(request.last)))
     }
@@ -309,9 +313,9 @@ impl From<TransferLeaderResponse<Types>> for wire::TransferLeaderResponse {
 }
 
 impl TryFrom<wire::TransferLeaderResponse> for TransferLeaderResponse<Types> {
-    type Error = Lacks;
+    type Error = MissingField;
 
-    fn try_from(response: wire::TransferLeaderResponse) -> Result<Self, Lacks> {
+    fn try_from(response: wire::TransferLeaderResponse) -> Result<Self, MissingField> {
         use wire::transfer_leader_response::Answer;
         const ANSWER: &str = "the answer to the transfer of a leadership";
         match response.answer {
@@ -324,7 +328,7 @@ impl TryFrom<wire::TransferLeaderResponse> for TransferLeaderResponse<Types> {
                 expected: optional(ends.expected),
                 actual: optional(ends.actual),
             })),
-            None => Err(Lacks { message: ANSWER, what: "what became of it" }),
+            None => Err(MissingField { message: ANSWER, what: "what became of it" }),
         }
     }
 }
@@ -342,9 +346,9 @@ impl From<(Vote, SnapshotMeta)> for wire::SnapshotHeader {
 }
 
 impl TryFrom<wire::SnapshotHeader> for (Vote, SnapshotMeta) {
-    type Error = Lacks;
+    type Error = MissingField;
 
-    fn try_from(header: wire::SnapshotHeader) -> Result<Self, Lacks> {
+    fn try_from(header: wire::SnapshotHeader) -> Result<Self, MissingField> {
         const HEADER: &str = "the header of a snapshot";
         let membership: wire::PlacedMembership = required(header.membership, HEADER, "the membership")?;
         let meta = SnapshotMeta { last_log_id: optional(header.last), last_membership: membership.try_into()? };
@@ -359,9 +363,9 @@ impl From<SnapshotResponse<Types>> for wire::InstallSnapshotResponse {
 }
 
 impl TryFrom<wire::InstallSnapshotResponse> for SnapshotResponse<Types> {
-    type Error = Lacks;
+    type Error = MissingField;
 
-    fn try_from(response: wire::InstallSnapshotResponse) -> Result<Self, Lacks> {
+    fn try_from(response: wire::InstallSnapshotResponse) -> Result<Self, MissingField> {
         Ok(Self::new(required(response.vote, "the answer to a snapshot", "the replica's vote")?))
     }
 }

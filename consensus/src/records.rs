@@ -4,7 +4,7 @@
 
 use crate::codec::Stored;
 use crate::first_format as first;
-use crate::messages::{self, Lacks, required};
+use crate::messages::{self, MissingField, required};
 use crate::raft_types::{Command, Entry, LogId, Payload, RaftMembership, StoredMembership, Vote, log_id};
 use crate::replica::Applied;
 use crate::types::LogPosition;
@@ -30,11 +30,11 @@ impl Stored for Entry {
         self.clone().into()
     }
 
-    fn from_message(message: wire::Entry) -> Result<Self, Lacks> {
+    fn from_message(message: wire::Entry) -> Result<Self, MissingField> {
         messages::entry(message)
     }
 
-    fn from_first(entry: first::Entry<'_>) -> Result<Self, Lacks> {
+    fn from_first(entry: first::Entry<'_>) -> Result<Self, MissingField> {
         let payload = match entry.payload {
             first::Payload::Blank => Payload::Blank,
             first::Payload::Normal(command) => Payload::Normal(Command(command.to_vec().into())),
@@ -53,11 +53,11 @@ impl Stored for Vote {
         wire::VoteRecord { vote: Some((*self).into()) }
     }
 
-    fn from_message(message: wire::VoteRecord) -> Result<Self, Lacks> {
+    fn from_message(message: wire::VoteRecord) -> Result<Self, MissingField> {
         required(message.vote, "the record of a vote", "the vote")
     }
 
-    fn from_first(first::Vote { term, voted_for, committed }: first::Vote) -> Result<Self, Lacks> {
+    fn from_first(first::Vote { term, voted_for, committed }: first::Vote) -> Result<Self, MissingField> {
         required(voted_for.map(|node| wire::Vote { term, node, committed }), "the record of a vote", "the node")
     }
 }
@@ -71,11 +71,11 @@ impl Stored for Option<LogId> {
         wire::CommittedRecord { at: self.map(wire::LogPosition::from) }
     }
 
-    fn from_message(message: wire::CommittedRecord) -> Result<Self, Lacks> {
+    fn from_message(message: wire::CommittedRecord) -> Result<Self, MissingField> {
         Ok(message.at.map(LogId::from))
     }
 
-    fn from_first(at: Option<first::LogId>) -> Result<Self, Lacks> {
+    fn from_first(at: Option<first::LogId>) -> Result<Self, MissingField> {
         Ok(at.map(|at| log_id(at.into())))
     }
 }
@@ -89,11 +89,11 @@ impl Stored for LogId {
         wire::PurgedRecord { at: Some((*self).into()) }
     }
 
-    fn from_message(message: wire::PurgedRecord) -> Result<Self, Lacks> {
+    fn from_message(message: wire::PurgedRecord) -> Result<Self, MissingField> {
         required(message.at, "the record of a cut log", "the position")
     }
 
-    fn from_first(at: first::LogId) -> Result<Self, Lacks> {
+    fn from_first(at: first::LogId) -> Result<Self, MissingField> {
         Ok(log_id(at.into()))
     }
 }
@@ -107,11 +107,11 @@ impl Stored for Applied {
         wire::AppliedRecord { epoch: self.epoch, at: self.at.map(wire::LogPosition::from) }
     }
 
-    fn from_message(message: wire::AppliedRecord) -> Result<Self, Lacks> {
+    fn from_message(message: wire::AppliedRecord) -> Result<Self, MissingField> {
         Ok(Self { epoch: message.epoch, at: message.at.map(LogPosition::from) })
     }
 
-    fn from_first(applied: first::Applied) -> Result<Self, Lacks> {
+    fn from_first(applied: first::Applied) -> Result<Self, MissingField> {
         Ok(Self { epoch: applied.epoch, at: applied.at.map(LogPosition::from) })
     }
 }
@@ -125,13 +125,13 @@ impl Stored for StoredMembership {
         wire::MembershipRecord { membership: Some(self.into()) }
     }
 
-    fn from_message(message: wire::MembershipRecord) -> Result<Self, Lacks> {
+    fn from_message(message: wire::MembershipRecord) -> Result<Self, MissingField> {
         let membership: wire::PlacedMembership =
             required(message.membership, "the record of a membership", "the membership")?;
         membership.try_into()
     }
 
-    fn from_first(stored: first::StoredMembership) -> Result<Self, Lacks> {
+    fn from_first(stored: first::StoredMembership) -> Result<Self, MissingField> {
         Ok(Self::new(stored.log_id.map(|at| log_id(at.into())), stored.membership.into()))
     }
 }
@@ -145,11 +145,11 @@ impl Stored for Option<LogPosition> {
         wire::FloorRecord { at: self.map(wire::LogPosition::from) }
     }
 
-    fn from_message(message: wire::FloorRecord) -> Result<Self, Lacks> {
+    fn from_message(message: wire::FloorRecord) -> Result<Self, MissingField> {
         Ok(message.at.map(LogPosition::from))
     }
 
-    fn from_first(at: Option<first::LogId>) -> Result<Self, Lacks> {
+    fn from_first(at: Option<first::LogId>) -> Result<Self, MissingField> {
         Ok(at.map(LogPosition::from))
     }
 }
@@ -163,11 +163,11 @@ impl Stored for u64 {
         wire::GenerationRecord { generation: *self }
     }
 
-    fn from_message(message: wire::GenerationRecord) -> Result<Self, Lacks> {
+    fn from_message(message: wire::GenerationRecord) -> Result<Self, MissingField> {
         Ok(message.generation)
     }
 
-    fn from_first(generation: u64) -> Result<Self, Lacks> {
+    fn from_first(generation: u64) -> Result<Self, MissingField> {
         Ok(generation)
     }
 }

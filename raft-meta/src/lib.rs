@@ -13,11 +13,11 @@
 //!
 //! The caller's side, for nodes and routers, is `dnc_meta_client`.
 
-mod attendance;
 pub mod bootstrap;
 mod error;
 mod feature_level;
 mod issuer;
+mod liveness;
 mod machine;
 mod options;
 pub mod owner;

@@ -22,7 +22,7 @@ use crate::bootstrap::member::voter_of;
 use crate::bootstrap::{self, BootstrapError, Identity, Joined, Refused};
 use crate::error::Error;
 use crate::feature_level;
-use crate::issuer::{Desk, Issuer};
+use crate::issuer::{Issuer, IssuerService};
 use crate::machine::CatalogMachine;
 use crate::options::{Options, Voter};
 use crate::owner::{self, Owner};
@@ -30,7 +30,7 @@ use crate::published_catalog::PublishedCatalog;
 use crate::rebalancer;
 use crate::reconcile::{self, LocalVoter};
 use crate::service::Service;
-use crate::voters::{self, misfit::Misfit};
+use crate::voters::{self, mismatch::ConfigMismatch};
 
 /// Whether the replica lives and whether a leader is known is looked at this often.
 const TICK: Duration = Duration::from_millis(100);
@@ -180,7 +180,7 @@ fn serve(
     let listen = |source| Error::Listen { what: "the meta service", source };
     listener.set_nonblocking(true).map_err(listen)?;
     let listener = tokio::net::TcpListener::from_std(listener).map_err(listen)?;
-    let desk = issuer.map(Desk::new);
+    let desk = issuer.map(IssuerService::new);
     let incoming = match &desk {
         None => tls.incoming(listener, Port::Internal(CALLERS)),
         Some(desk) => {
@@ -196,7 +196,7 @@ fn serve(
         // After a pause many calls wait here that their callers have given up since: no reason to close the connection.
         .http2_max_pending_accept_reset_streams(Some(MAX_STREAMS as usize))
         .add_service(service.server())
-        .add_optional_service(desk.as_ref().map(Desk::server));
+        .add_optional_service(desk.as_ref().map(IssuerService::server));
     Ok(tokio::spawn(async move {
         // A voter that nobody can reach must not go on as if it were well.
         let _end = ending.clone().drop_guard();
@@ -347,7 +347,7 @@ impl Voting<'_> {
     /// tells it, so it asks.
     async fn watch_over(&self, group: &Group, published: &PublishedCatalog, joined: &Joined) -> Error {
         let configured: BTreeSet<u64> = self.options.voters.iter().map(|voter| voter.id).collect();
-        let mut misfit = Misfit::default();
+        let mut misfit = ConfigMismatch::default();
         let mut asked: Option<Instant> = None;
         loop {
             if asked.is_none_or(|at| at.elapsed() >= ASK) {
@@ -357,7 +357,7 @@ impl Voting<'_> {
                     return Error::Bootstrap(refused.into());
                 }
                 if let Some((_, members)) = self.service.members() {
-                    let found = Misfit::of(&configured, &members);
+                    let found = ConfigMismatch::of(&configured, &members);
                     if found != misfit {
                         found.log(voter);
                         misfit = found;

@@ -11,8 +11,10 @@
 mod admission;
 mod api;
 mod authentication;
+mod caller;
 #[cfg(test)]
 mod client_tests;
+mod grpc_status;
 mod options;
 mod run;
 mod serve;

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use tonic::Streaming;
 
 use crate::network::client::{describe, unreachable};
-use crate::network::pool::{GroupGeneration, Loan, Pool, Purpose};
+use crate::network::pool::{GroupGeneration, Pool, PooledConnection, Purpose};
 use crate::network::throttle::Throttle;
 use crate::raft_types::Types;
 use crate::types::NodeId;
@@ -34,7 +34,7 @@ struct Window {
 struct Answers {
     pool: Arc<Pool>,
     to: NodeId,
-    loan: Loan,
+    loan: PooledConnection,
     window: Arc<Window>,
     incoming: Streaming<AppendResponse>,
     received: u64,

@@ -21,7 +21,7 @@ use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
 use crate::lease::Lease;
-use crate::messages::Lacks;
+use crate::messages::MissingField;
 use crate::network::append::open_append_stream;
 use crate::network::pool::{GroupGeneration, Pool, Purpose};
 use crate::network::send_snapshot::send_snapshot;
@@ -90,7 +90,7 @@ impl Client {
         call: impl FnOnce(RaftClient<Channel>, Request<M>) -> F,
     ) -> Result<T, RPCError<Types>>
     where
-        T: TryFrom<A, Error = Lacks>,
+        T: TryFrom<A, Error = MissingField>,
         F: Future<Output = Result<Response<A>, Status>>,
     {
         let request = self.pool.envelope(self.to, self.of).seal(message);

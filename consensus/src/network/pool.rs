@@ -66,7 +66,7 @@ enum Slot {
 }
 
 /// A connection as it was handed out.
-pub(crate) struct Loan {
+pub(crate) struct PooledConnection {
     pub(crate) client: RaftClient<Channel>,
     to: NodeId,
     purpose: Purpose,
@@ -87,7 +87,7 @@ impl Pool {
     }
 
     /// The connection to a peer. It is opened by its first call; an error says why it cannot be now.
-    pub(crate) fn get(&self, to: NodeId, purpose: Purpose) -> Result<Loan, String> {
+    pub(crate) fn get(&self, to: NodeId, purpose: Purpose) -> Result<PooledConnection, String> {
         let mut slots = self.slots.lock();
         let number = match slots.get(&(to, purpose)) {
             Some(Slot::Open { channel, number }) => {
@@ -105,11 +105,11 @@ impl Pool {
         Ok(self.lend(channel, to, purpose, number))
     }
 
-    fn lend(&self, channel: Channel, to: NodeId, purpose: Purpose, number: u64) -> Loan {
+    fn lend(&self, channel: Channel, to: NodeId, purpose: Purpose, number: u64) -> PooledConnection {
         let client = RaftClient::new(channel)
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX);
-        Loan { client, to, purpose, number }
+        PooledConnection { client, to, purpose, number }
     }
 
     fn connect(&self, address: &str) -> Result<Channel, String> {
@@ -128,7 +128,7 @@ impl Pool {
     }
 
     /// A call on this connection ended with an error.
-    pub(crate) fn failed(&self, loan: &Loan, status: &tonic::Status) {
+    pub(crate) fn failed(&self, loan: &PooledConnection, status: &tonic::Status) {
         if is_answer_of_peer(status.code()) {
             return;
         }

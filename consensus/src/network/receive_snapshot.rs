@@ -8,7 +8,7 @@ use openraft::raft::SnapshotResponse;
 use tonic::{Status, Streaming};
 
 use crate::group::Group;
-use crate::messages::Lacks;
+use crate::messages::MissingField;
 use crate::network::identity::Sender;
 use crate::raft_types::{Snapshot, SnapshotMeta, Types, Vote, position};
 use crate::replica::Replica;
@@ -47,7 +47,7 @@ pub(crate) async fn receive_snapshot(
         return Err(Status::invalid_argument("a snapshot begins with its header"));
     };
     let (vote, meta): (Vote, SnapshotMeta) =
-        header.try_into().map_err(|error: Lacks| Status::invalid_argument(error.to_string()))?;
+        header.try_into().map_err(|error: MissingField| Status::invalid_argument(error.to_string()))?;
     sender.owns(&vote)?;
     if group.has_applied(meta.last_log_id.as_ref().map(position)) {
         // Sent again because the first answer was lost. Raft needs no contents to say that it has it.

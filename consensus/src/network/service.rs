@@ -11,7 +11,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use crate::config::HostOptions;
 use crate::group::{Group, Groups};
-use crate::messages::Lacks;
+use crate::messages::MissingField;
 use crate::network::identity::{Envelope, Sender};
 use crate::network::pool::Peers;
 use crate::network::receive_snapshot::receive_snapshot;
@@ -100,8 +100,8 @@ fn has_room(group: &Group) -> Result<(), Status> {
     }
 }
 
-fn read<M, T: TryFrom<M, Error = Lacks>>(request: Request<M>) -> Result<T, Status> {
-    request.into_inner().try_into().map_err(|error: Lacks| Status::invalid_argument(error.to_string()))
+fn read<M, T: TryFrom<M, Error = MissingField>>(request: Request<M>) -> Result<T, Status> {
+    request.into_inner().try_into().map_err(|error: MissingField| Status::invalid_argument(error.to_string()))
 }
 
 fn stopped(fatal: impl std::fmt::Display) -> Status {

@@ -1,12 +1,12 @@
 //! Which replicas run here: those that the catalog places on this node, or that are on their way to it.
 //!
 //! Each has a task of its own that starts it, watches over it, and starts it again when it has failed
-//! ([`tend`]). This room keeps those tasks alive, says what must be resident, and when the node is ready.
+//! ([`supervise`]). This room keeps those tasks alive, says what must be resident, and when the node is ready.
 
 mod placements;
 mod replicas;
 mod residency;
-mod tend;
+mod supervise;
 #[cfg(test)]
 mod tests;
 
@@ -32,7 +32,7 @@ use self::replicas::Slot;
 pub use self::replicas::{Replica, Running};
 use self::residency::Residency;
 pub use self::residency::wanted;
-use self::tend::ReplicaStarter;
+use self::supervise::ReplicaStarter;
 use crate::threads::heavily;
 
 /// How often it is looked at whether all is as it should be.
@@ -63,7 +63,7 @@ struct Inner {
 }
 
 /// What takes care of a replica.
-struct Tended {
+struct SupervisedReplica {
     shard: ShardId,
     /// Cancelled when the replica is not to be here any more.
     leave: CancellationToken,
@@ -75,7 +75,7 @@ struct Following {
     /// Read at the first look.
     placements: Option<Placements>,
     tasks: JoinSet<()>,
-    tended: HashMap<Id, Tended>,
+    tended: HashMap<Id, SupervisedReplica>,
 }
 
 /// Why a node is not in step with the catalog.
@@ -281,7 +281,7 @@ impl Following {
             if !self.tended.values().any(|tended| tended.shard == *shard) {
                 let leave = CancellationToken::new();
                 let task = self.tasks.spawn(self.tender.clone().tend(*shard, leave.clone()));
-                self.tended.insert(task.id(), Tended { shard: *shard, leave });
+                self.tended.insert(task.id(), SupervisedReplica { shard: *shard, leave });
             }
         }
         let left: Vec<ShardId> = placements.before(catalog.revision).filter(|shard| !hosted.contains(shard)).collect();

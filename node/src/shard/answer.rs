@@ -17,7 +17,7 @@ use dnc_core::view::View;
 use dnc_planted::Bug;
 use smallvec::SmallVec;
 
-use super::live_index::{LiveIndex, Terms};
+use super::live_index::{Effect, LiveIndex};
 use super::overlay::Pending;
 use super::quotients::Probe;
 use super::versions::{Prepared, Wanted};
@@ -210,16 +210,16 @@ fn read_standing(
     found: &mut Found,
 ) -> bool {
     let standing = index.of(number);
-    for (name, terms) in &standing {
+    for (name, effect) in &standing {
         let id = name.id();
-        match **terms {
-            Terms::Suppression { registry, tenant, ref scope, origin } => {
+        match **effect {
+            Effect::Suppression { registry, tenant, ref scope, origin } => {
                 if !tail.listed.contains(&(at, registry, tenant, id)) {
                     let finding = LiveFinding { registry, id, tenant, scope: scope.clone(), origin };
                     found.live.push(LiveHit { at, finding });
                 }
             }
-            Terms::Exemption { tenant, ground, since, expires_ms } => {
+            Effect::Exemption { tenant, ground, since, expires_ms } => {
                 let exemption = Exemption { id, tenant, ground, since, expires_ms, granted_ms: 0, details: Vec::new() };
                 if !tail.ended.contains(&(at, tenant)) && !exemption.has_expired(now_ms) {
                     found.exemptions.push(ExemptHit { at, exemption });

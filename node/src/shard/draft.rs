@@ -12,8 +12,8 @@ use dnc_core::suppression::{Removal, Suppression};
 
 use super::ShardError;
 use super::bundles::{Attributes, MAX_AT_ONCE, MAX_MEMBERS, Members, common};
-use super::keys::{self, BundleId, EntryName, ExemptionName, Standing};
-use super::live_index::{Change, Terms};
+use super::keys::{self, BundleId, EntryName, ExemptionName, LiveKey};
+use super::live_index::{Change, Effect};
 use super::loaded::Loaded;
 use super::records::{EntryValue, Kept, Trace, read};
 
@@ -88,7 +88,7 @@ impl<'d, 't> Draft<'d, 't> {
         }
         *self.live.entry((name.registry, name.tenant)).or_default() += 1;
         self.standing.push(name.number);
-        self.changes.push(Change::Insert(name.number, name.id, Terms::of_suppression(name.registry, &suppression)));
+        self.changes.push(Change::Insert(name.number, name.id, Effect::of_suppression(name.registry, &suppression)));
         self.listed.push((name, suppression));
     }
 
@@ -97,7 +97,7 @@ impl<'d, 't> Draft<'d, 't> {
         if !self.leave_bundle(name)? {
             Attributes::of(&suppression)?.keys_of(name).into_iter().for_each(|key| self.delete(key));
         }
-        self.changes.push(Change::Remove(Standing::Suppression(name)));
+        self.changes.push(Change::Remove(LiveKey::Suppression(name)));
         self.delete(name.whole(keys::ENTRY));
         if let Some(end) = suppression.expires_ms {
             self.delete(name.due(end));
@@ -229,7 +229,7 @@ impl<'d, 't> Draft<'d, 't> {
             self.put(name.due(end), Vec::new());
         }
         self.standing.push(name.number);
-        self.changes.push(Change::Insert(name.number, name.id, Terms::of_exemption(&exemption)));
+        self.changes.push(Change::Insert(name.number, name.id, Effect::of_exemption(&exemption)));
         let kept: Kept = (exemption, None);
         self.put(name.whole(), codec::encode(&kept));
     }
@@ -239,7 +239,7 @@ impl<'d, 't> Draft<'d, 't> {
         if let Some(end) = exemption.expires_ms {
             self.delete(name.due(end));
         }
-        self.changes.push(Change::Remove(Standing::Exemption(name)));
+        self.changes.push(Change::Remove(LiveKey::Exemption(name)));
         self.ended(name, exemption, removal);
     }
 

@@ -12,8 +12,8 @@ use dnc_core::suppression::Suppression;
 use parking_lot::RwLock;
 
 use super::bloom::{Bloom, Growth};
-use super::keys::{self, BundleId, EntryName, ExemptionName, Standing};
-use super::live_index::{Builder, LiveIndex, Terms};
+use super::keys::{self, BundleId, EntryName, ExemptionName, LiveKey};
+use super::live_index::{Builder, Effect, LiveIndex};
 use super::records::{EntryValue, Kept};
 use super::{ShardError, scan_uncached};
 
@@ -48,7 +48,7 @@ impl Loaded {
         suppressions(state, &mut index)?;
         removed(state, |number| past.push(number))?;
         exemptions(state, |number, (exemption, removal)| match removal {
-            None => index.push(number, exemption.id, Terms::of_exemption(&exemption)),
+            None => index.push(number, exemption.id, Effect::of_exemption(&exemption)),
             Some(_) => past.push(number),
         })?;
         let index = index.build();
@@ -59,7 +59,7 @@ impl Loaded {
     }
 
     /// Whether this stands.
-    pub fn stands(&self, name: Standing) -> bool {
+    pub fn stands(&self, name: LiveKey) -> bool {
         self.standing.current().may_contain(name.number()) && self.index.read().contains(name)
     }
 
@@ -69,7 +69,7 @@ impl Loaded {
     }
 
     /// The names of all that stands for a number, in their order.
-    pub fn names(&self, number: PhoneNumber) -> Vec<Standing> {
+    pub fn names(&self, number: PhoneNumber) -> Vec<LiveKey> {
         if !self.standing.current().may_contain(number) {
             return Vec::new();
         }
@@ -80,7 +80,7 @@ impl Loaded {
     pub fn suppressions(&self, number: PhoneNumber, tenant: TenantId, registry: Option<RegistryId>) -> Vec<EntryName> {
         let is_meant = |name: &EntryName| name.tenant == tenant && registry.is_none_or(|only| only == name.registry);
         let meant = |name| match name {
-            Standing::Suppression(name) if is_meant(&name) => Some(name),
+            LiveKey::Suppression(name) if is_meant(&name) => Some(name),
             _ => None,
         };
         self.names(number).into_iter().filter_map(meant).collect()
@@ -89,7 +89,7 @@ impl Loaded {
     /// Those of a tenant's exemptions.
     pub fn exemptions(&self, number: PhoneNumber, tenant: TenantId) -> Vec<ExemptionName> {
         let meant = |name| match name {
-            Standing::Exemption(name) if name.tenant == tenant => Some(name),
+            LiveKey::Exemption(name) if name.tenant == tenant => Some(name),
             _ => None,
         };
         self.names(number).into_iter().filter_map(meant).collect()
@@ -170,7 +170,7 @@ fn suppressions(state: &Keyspace, index: &mut Builder) -> Result<(), ShardError>
             EntryValue::Own(suppression) | EntryValue::Indexed(_, suppression) => suppression,
             EntryValue::Bundled(bundle) => bundles.get(bundle).ok_or(ShardError::Index)?,
         };
-        index.push(name.number, name.id, Terms::of_suppression(name.registry, suppression));
+        index.push(name.number, name.id, Effect::of_suppression(name.registry, suppression));
         Ok(())
     })
 }

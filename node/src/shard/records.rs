@@ -11,7 +11,7 @@ use prost::Message;
 use serde::{Deserialize, Serialize, Serializer};
 
 use super::ShardError;
-use super::keys::{self, BundleId, EntryName, ExemptionName, Standing};
+use super::keys::{self, BundleId, EntryName, ExemptionName, LiveKey};
 use super::loaded::Loaded;
 
 /// A suppression that stands, as its table has it.
@@ -47,7 +47,7 @@ pub type Kept = (Exemption, Option<Removal>);
 
 /// What became of a suppression or an exemption.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fate {
+pub enum EntryState {
     /// There never was one.
     Unknown,
     /// It stands.
@@ -101,32 +101,32 @@ pub fn read_entry(state: &Keyspace, name: EntryName) -> Result<Option<Suppressio
 }
 
 /// What became of a suppression.
-pub fn fate_of(loaded: &Loaded, name: EntryName) -> Result<Fate, ShardError> {
+pub fn fate_of(loaded: &Loaded, name: EntryName) -> Result<EntryState, ShardError> {
     Ok(fates_of(loaded, &[name])?[0])
 }
 
 /// What became of each of these suppressions.
-pub fn fates_of(loaded: &Loaded, names: &[EntryName]) -> Result<Vec<Fate>, ShardError> {
+pub fn fates_of(loaded: &Loaded, names: &[EntryName]) -> Result<Vec<EntryState>, ShardError> {
     let past = loaded.past.current();
     let known: Vec<_> = names.iter().filter(|name| past.may_contain(name.number)).collect();
     let traces: Vec<_> = known.iter().map(|name| name.whole(keys::TRACE)).collect();
     let found = loaded.state.have(&traces)?;
     let removed: BTreeSet<_> = known.into_iter().zip(found).filter_map(|(name, found)| found.then_some(name)).collect();
-    let fate = |name: &EntryName| match loaded.stands(Standing::Suppression(*name)) {
-        true => Fate::Stands,
-        false if removed.contains(name) => Fate::Removed,
-        false => Fate::Unknown,
+    let fate = |name: &EntryName| match loaded.stands(LiveKey::Suppression(*name)) {
+        true => EntryState::Stands,
+        false if removed.contains(name) => EntryState::Removed,
+        false => EntryState::Unknown,
     };
     Ok(names.iter().map(fate).collect())
 }
 
 /// What became of an exemption.
-pub fn fate_of_exemption(loaded: &Loaded, name: ExemptionName) -> Result<Fate, ShardError> {
-    if loaded.stands(Standing::Exemption(name)) {
-        return Ok(Fate::Stands);
+pub fn fate_of_exemption(loaded: &Loaded, name: ExemptionName) -> Result<EntryState, ShardError> {
+    if loaded.stands(LiveKey::Exemption(name)) {
+        return Ok(EntryState::Stands);
     }
     let ended = loaded.may_have_past(name.number) && loaded.state.get(&name.whole())?.is_some();
-    Ok(if ended { Fate::Removed } else { Fate::Unknown })
+    Ok(if ended { EntryState::Removed } else { EntryState::Unknown })
 }
 
 /// Reads a value.

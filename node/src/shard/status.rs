@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use super::apply::unsettled;
 use super::bloom::Fill;
-use super::keys::{self, Standing};
+use super::keys::{self, LiveKey};
 use super::{Shard, ShardError, scan_from, scan_uncached, tables};
 
 /// How much a replica holds.
@@ -71,7 +71,7 @@ impl Shard {
         }
         let mut due = None;
         scan_from(&loaded.state, &[keys::DUE], &[keys::DUE], |key, _| {
-            due = Some(Standing::parse_due(key)?.0);
+            due = Some(LiveKey::parse_due(key)?.0);
             Ok(ControlFlow::Break(()))
         })?;
         Ok(due)

@@ -28,7 +28,7 @@ use tonic::{Code, Request, Status, Streaming};
 use tracing::warn;
 
 use crate::backoff::Backoff;
-use crate::discovery::{Said, SeveralClusters, choose};
+use crate::discovery::{DiscoveryReply, SeveralClusters, choose};
 
 /// Time to open a connection.
 const CONNECT: Duration = Duration::from_secs(1);
@@ -213,11 +213,11 @@ impl MetaClient {
     }
 
     /// What the voter at an address says of its cluster; none if it does not answer, or has none yet.
-    async fn said(&self, address: &str) -> Option<(String, Said)> {
+    async fn said(&self, address: &str) -> Option<(String, DiscoveryReply)> {
         let mut service = self.service(address).ok()?;
         let answer =
             timeout(HELLO, service.hello(self.request(HelloRequest::default()))).await.ok()?.ok()?.into_inner();
-        Some((address.to_owned(), Said { cluster: answer.cluster.parse().ok()?, others: answer.addresses }))
+        Some((address.to_owned(), DiscoveryReply { cluster: answer.cluster.parse().ok()?, others: answer.addresses }))
     }
 
     /// How the voters stand: by the word of the one that leads, or else of one that knows who does, or of whichever answers.

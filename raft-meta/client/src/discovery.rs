@@ -10,7 +10,7 @@ pub use dnc_proto::ClusterId;
 
 /// What was said at an address.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Said {
+pub struct DiscoveryReply {
     /// The cluster of who answers there.
     pub cluster: ClusterId,
     /// Where the others of that cluster serve who do the same.
@@ -25,7 +25,7 @@ pub struct Said {
 pub struct SeveralClusters(String);
 
 /// The cluster that more than half of the given addresses lead to; none as long as that cannot be told.
-pub fn choose(given: &[String], said: &BTreeMap<String, Said>) -> Result<Option<ClusterId>, SeveralClusters> {
+pub fn choose(given: &[String], said: &BTreeMap<String, DiscoveryReply>) -> Result<Option<ClusterId>, SeveralClusters> {
     let given: BTreeSet<&String> = given.iter().collect();
     let leads_to = |address: &&String| match said.get(*address) {
         Some(said) => Some(said.cluster),
@@ -38,7 +38,7 @@ pub fn choose(given: &[String], said: &BTreeMap<String, Said>) -> Result<Option<
     let chosen = most(given.iter().filter_map(leads_to), given.len());
     let answer = |cluster| said.values().filter(|said| said.cluster == cluster).count();
     // Even if all that are silent belonged to it.
-    let has_no_chance = |one: &Said| (answer(one.cluster) + given.len() - said.len()) * 2 <= given.len();
+    let has_no_chance = |one: &DiscoveryReply| (answer(one.cluster) + given.len() - said.len()) * 2 <= given.len();
     if chosen.is_none() && !said.is_empty() && said.values().all(has_no_chance) {
         return Err(SeveralClusters(named(said)));
     }
@@ -54,7 +54,7 @@ pub fn most(named: impl Iterator<Item = ClusterId>, voters: usize) -> Option<Clu
     counts.into_iter().find(|(_, count)| count * 2 > voters).map(|(cluster, _)| cluster)
 }
 
-fn named(said: &BTreeMap<String, Said>) -> String {
+fn named(said: &BTreeMap<String, DiscoveryReply>) -> String {
     let named = said.iter().map(|(address, said)| format!("{address} to {}", said.cluster));
     named.collect::<Vec<_>>().join(", ")
 }
@@ -68,7 +68,7 @@ mod tests {
     fn chosen(given: &[&str], said: &[(&str, u128, &[&str])]) -> Result<Option<u128>, SeveralClusters> {
         let text = |texts: &[&str]| texts.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>();
         let said = said.iter().map(|(address, cluster, others)| {
-            ((*address).to_owned(), Said { cluster: ClusterId(*cluster), others: text(others) })
+            ((*address).to_owned(), DiscoveryReply { cluster: ClusterId(*cluster), others: text(others) })
         });
         Ok(choose(&text(given), &said.collect())?.map(|cluster| cluster.0))
     }

@@ -1,21 +1,21 @@
 //! How a process takes part in a cluster that it does not decide: it follows the catalog, proposes changes, and reaches nodes.
 //!
-//! [`MetaClient`] proposes, [`CatalogCache`] is the catalog as a process knows it, and [`follow`] keeps it fresh; [`belong`] says whose
+//! [`MetaClient`] proposes, [`CatalogCache`] is the catalog as a process knows it, and [`follow`] keeps it fresh; [`discovery`] says whose
 //! it is to follow. [`nodes`] opens connections to nodes, and [`check_channel`] those that carry nothing but checks; [`trace`] has
-//! traces go on from process to process. No consensus and no store is in here, so that routers are built without them.
+//! traces go on from process to process. No consensus and no store is in here.
 
 mod backoff;
 mod cache;
 pub mod check_channel;
 mod client;
+mod coalesce;
 pub mod discovery;
 mod follow;
-mod gathered;
 mod node_channel;
 pub mod nodes;
 pub mod trace;
 
 pub use self::cache::{CatalogCache, Known, NotTaken, OtherCluster, TimedOut};
 pub use self::client::{MetaClient, ProposeError, VoterChange, channel, cluster_text, describe, release_message};
+pub use self::coalesce::CoalescedWrites;
 pub use self::follow::{Misfit, NotOne, follow, take};
-pub use self::gathered::CoalescedWrites;

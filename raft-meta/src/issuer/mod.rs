@@ -14,7 +14,7 @@ use std::time::Duration;
 use dnc_tls::Role;
 use dnc_tls::issue::{Authority, Holder, IssueError, Issued};
 
-pub(crate) use self::service::Desk;
+pub(crate) use self::service::IssuerService;
 pub use self::tokens::BadToken;
 use self::tokens::Tokens;
 

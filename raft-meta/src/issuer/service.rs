@@ -33,19 +33,19 @@ const STREAMS: u32 = 4;
 
 /// Issues certificates. Clones share its limits.
 #[derive(Clone)]
-pub(crate) struct Desk {
+pub(crate) struct IssuerService {
     issuer: Arc<Issuer>,
     joins: Arc<Semaphore>,
     /// Nobody who is not of the cluster can take these.
     renewals: Arc<Semaphore>,
 }
 
-// === impl Desk ===
+// === impl IssuerService ===
 
-impl Desk {
-    pub(crate) fn new(issuer: &Issuer) -> Desk {
+impl IssuerService {
+    pub(crate) fn new(issuer: &Issuer) -> IssuerService {
         let places = || Arc::new(Semaphore::new(MAX_ASKED));
-        Desk { issuer: Arc::new(issuer.clone()), joins: places(), renewals: places() }
+        IssuerService { issuer: Arc::new(issuer.clone()), joins: places(), renewals: places() }
     }
 
     /// As tonic serves it to processes that show certificates.
@@ -107,7 +107,7 @@ fn count(outcome: &'static str) {
 }
 
 #[tonic::async_trait]
-impl JoinService for Desk {
+impl JoinService for IssuerService {
     async fn join(&self, request: Request<JoinRequest>) -> Result<Response<IssuedCertificate>, Status> {
         let place = place(&self.joins)?;
         let from = request.extensions().get::<ConnectionInfo>().and_then(|info| info.address).map(display);
@@ -129,7 +129,7 @@ impl JoinService for Desk {
 }
 
 #[tonic::async_trait]
-impl CertificateService for Desk {
+impl CertificateService for IssuerService {
     async fn renew(&self, request: Request<RenewRequest>) -> Result<Response<IssuedCertificate>, Status> {
         let _place = place(&self.renewals)?;
         let peer = dnc_tls::peer(request.extensions()).cloned();

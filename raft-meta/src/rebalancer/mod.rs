@@ -25,7 +25,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info, warn};
 
 use self::observe::{Connections, Seen};
-use crate::attendance::{News, SilenceLog};
+use crate::liveness::{LivenessChanges, SilenceLog};
 use crate::options::Options;
 use crate::reconcile::Voter;
 
@@ -136,7 +136,7 @@ impl Watch {
 
     /// Says in the log what has changed, once for the whole cluster.
     fn tell(&mut self, catalog: &Catalog, seen: &Seen) {
-        let News { gone, back } = self.attendance.see(self.away(), |node| catalog.nodes.contains_key(&node));
+        let LivenessChanges { gone, back } = self.attendance.see(self.away(), |node| catalog.nodes.contains_key(&node));
         for node in gone.iter().filter_map(|node| catalog.nodes.get(node)) {
             let replicas = catalog.shard_map.shards_of(node.id).count();
             warn!(node = node.id, address = node.addresses.service, replicas, "a node does not answer");

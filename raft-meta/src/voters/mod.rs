@@ -9,7 +9,7 @@
 //! A member that answers is never displaced, whatever anybody says: then who was to take its place is let go again.
 
 pub(crate) mod change;
-pub(crate) mod misfit;
+pub(crate) mod mismatch;
 mod next;
 pub(crate) mod standing;
 
@@ -20,8 +20,8 @@ use dnc_consensus::{Group, LogPosition, Membership, NodeId, Role};
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
-use crate::attendance::{News, SilenceLog};
 use crate::bootstrap::member::voter_of;
+use crate::liveness::{LivenessChanges, SilenceLog};
 
 /// A member that has not answered its leader for so long is silent; a living one answers ten times a second.
 const SILENCE: Duration = Duration::from_secs(2);
@@ -65,7 +65,8 @@ pub(crate) async fn run(group: &Group) {
             continue;
         }
         let look = GroupView::at(group);
-        let News { gone, back } = attendance.see(look.silent(), |member| look.members.voters().contains(&member));
+        let LivenessChanges { gone, back } =
+            attendance.see(look.silent(), |member| look.members.voters().contains(&member));
         for member in gone {
             warn!(voter = voter_of(member), "a meta voter does not answer");
         }

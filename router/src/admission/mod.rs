@@ -23,7 +23,8 @@ use tower::Service;
 
 pub use self::share::Permit;
 use self::share::{Account, Refused, Shares};
-use crate::api::{caller, grpc};
+use crate::caller;
+use crate::grpc_status::{named_error, status};
 use crate::options::Options;
 
 /// Calls that are always taken in.
@@ -192,7 +193,7 @@ where
             Ok(place) => Either::Right(Admitted { answer: self.services.call(request), place }),
             Err(why) => {
                 let id = caller::request_id(request.headers().get(REQUEST_ID_KEY).map(|id| id.as_bytes()));
-                Either::Left(ready(Ok(grpc::named_error(grpc::status(&why), &id).into_http().map(Held::free))))
+                Either::Left(ready(Ok(named_error(status(&why), &id).into_http().map(Held::free))))
             }
         }
     }

@@ -16,7 +16,7 @@ use jiff::Timestamp;
 use tokio::time::Instant;
 use tracing::{Instrument, Level, debug};
 
-use super::caller::Caller;
+use crate::caller::Caller;
 use crate::telemetry::Tally;
 
 /// Judges numbers by a cluster.

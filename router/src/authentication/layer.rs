@@ -16,7 +16,8 @@ use tower::Service;
 use super::body::Guarded;
 use super::{Authentication, Peer, Refused, Session, doors};
 use crate::admission::Held;
-use crate::api::{caller, grpc};
+use crate::caller;
+use crate::grpc_status::{named_error, status};
 
 /// Services of one connection that are there for those who may call them.
 #[derive(Clone)]
@@ -41,14 +42,14 @@ pub fn bearer(value: &[u8]) -> &[u8] {
 /// What a gRPC caller is told that was refused. It names the request as that named itself.
 fn refused(why: Refused, request_id: Option<&HeaderValue>) -> Answer {
     let id = caller::request_id(request_id.map(HeaderValue::as_bytes));
-    grpc::named_error(grpc::status(&why), &id).into_http().map(|body| Guarded::open(Held::free(body)))
+    named_error(status(&why), &id).into_http().map(|body| Guarded::open(Held::free(body)))
 }
 
 /// The end of a stream whose key has ended.
 #[allow(clippy::result_large_err)] // tonic's own error type.
 fn end(why: Refused) -> Result<Frame<Bytes>, Status> {
     let mut trailers = HeaderMap::new();
-    grpc::status(&why).add_header(&mut trailers)?;
+    status(&why).add_header(&mut trailers)?;
     Ok(Frame::trailers(trailers))
 }
 

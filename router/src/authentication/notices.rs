@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tracing::warn;
 
 use super::Refused;
-use crate::api::caller;
+use crate::caller;
 
 /// How often one caller is named.
 const PAUSE: Duration = Duration::from_secs(600);

@@ -9,11 +9,11 @@ use dnc_core::listfile::Options;
 use dnc_core::spreadsheet::original;
 use dnc_proto::v1::{AddSuppressionRequest, BulkAddSuppressionsRequest, BulkRemoveSuppressionsRequest};
 
-use super::entry::Says;
+use super::entry::EntryFlags;
 use super::lines::Line;
 use super::name;
 use super::parts::Bulk;
-use super::tally::Deed;
+use super::tally::BulkOperation;
 
 #[derive(clap::Args)]
 pub struct BulkAdd {
@@ -27,7 +27,7 @@ pub struct BulkAdd {
     #[arg(long, value_name = "WHO")]
     added_by: String,
     #[command(flatten)]
-    says: Says,
+    says: EntryFlags,
     #[command(flatten)]
     bulk: Bulk,
 }
@@ -64,7 +64,7 @@ impl BulkAdd {
             client.bulk_add_suppressions(request).await.map(|answer| answer.results)
         };
         let own_id = || name::of(&self.file, &usual).map(Some);
-        self.bulk.run(Deed::Add, &self.file, &Options::default(), own_id, send).await
+        self.bulk.run(BulkOperation::Add, &self.file, &Options::default(), own_id, send).await
     }
 }
 
@@ -117,7 +117,7 @@ impl BulkRemove {
         // A flag that a number may be called is no reason to leave its entry.
         let options = Options { all_rows: true, ..Options::default() };
         // The same file that comes again later takes back what was added since: it is another removal.
-        self.bulk.run(Deed::Remove, &self.file, &options, || Ok(None), send).await
+        self.bulk.run(BulkOperation::Remove, &self.file, &options, || Ok(None), send).await
     }
 }
 

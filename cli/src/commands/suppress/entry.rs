@@ -14,7 +14,7 @@ use crate::output;
 
 /// What a new entry says, besides its number.
 #[derive(clap::Args)]
-pub struct Says {
+pub struct EntryFlags {
     /// Where it came in: a call, a web form, another system.
     #[arg(long, value_name = "TEXT", default_value = "")]
     source: String,
@@ -61,7 +61,7 @@ pub struct Add {
     #[arg(long, value_name = "WHO")]
     added_by: String,
     #[command(flatten)]
-    says: Says,
+    says: EntryFlags,
     /// Repeats an addition of which it is not known whether it was done.
     #[arg(long, value_name = "UUID", default_value = "")]
     request_id: String,
@@ -111,9 +111,9 @@ fn key_value(text: &str) -> Result<(String, String), &'static str> {
     Ok((key.to_owned(), value.to_owned()))
 }
 
-// === impl Says ===
+// === impl EntryFlags ===
 
-impl Says {
+impl EntryFlags {
     /// An entry that says this, of a number that is still to be named.
     pub fn request(&self, reason: String, added_by: String) -> AddSuppressionRequest {
         let scope = match (&self.brand, &self.campaign) {

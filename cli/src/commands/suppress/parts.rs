@@ -19,7 +19,7 @@ use uuid::Uuid;
 
 use super::IN_PART;
 use super::lines::{self, Line, Lines, Rejects};
-use super::tally::{Deed, Tally, is_open};
+use super::tally::{BulkOperation, Tally, is_open};
 use crate::args::Caller;
 use crate::commands::{bar, client, explain, rejects};
 use crate::{output, shutdown};
@@ -73,7 +73,7 @@ impl Bulk {
     /// Sends a file. `own_id` is the id that the same file has again, if it has one.
     pub async fn run(
         &self,
-        deed: Deed,
+        deed: BulkOperation,
         file: &Path,
         options: &Options,
         own_id: impl FnOnce() -> Result<Option<Uuid>>,

@@ -14,7 +14,7 @@ const SHOWN: usize = 20;
 
 /// What is done with the numbers of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Deed {
+pub enum BulkOperation {
     Add,
     Remove,
 }
@@ -91,7 +91,7 @@ impl Tally {
     }
 
     /// Prints it all; `numbers` is how many the file has, if that is known.
-    pub fn print(&self, deed: Deed, how: Output, base: Uuid, numbers: Option<u64>) -> Result<()> {
+    pub fn print(&self, deed: BulkOperation, how: Output, base: Uuid, numbers: Option<u64>) -> Result<()> {
         if how == Output::Json {
             let open =
                 self.open.iter().map(|(line, word, error)| json!({ "line": line, "outcome": word, "error": error }));
@@ -107,11 +107,11 @@ impl Tally {
         self.words(deed, numbers).into_iter().try_for_each(output::line)
     }
 
-    fn words(&self, deed: Deed, numbers: Option<u64>) -> Vec<String> {
+    fn words(&self, deed: BulkOperation, numbers: Option<u64>) -> Vec<String> {
         let shown = output::thousands;
         let done = match deed {
-            Deed::Add => "in",
-            Deed::Remove => "done",
+            BulkOperation::Add => "in",
+            BulkOperation::Remove => "done",
         };
         let mut words = Vec::new();
         for (count, what) in [
@@ -128,8 +128,8 @@ impl Tally {
             _ => String::new(),
         };
         words.push(match deed {
-            Deed::Add => format!("{}{of} numbers are in", shown(self.acknowledged)),
-            Deed::Remove => format!(
+            BulkOperation::Add => format!("{}{of} numbers are in", shown(self.acknowledged)),
+            BulkOperation::Remove => format!(
                 "{}{of} numbers done: {} entries removed, {} newer ones stand",
                 shown(self.acknowledged),
                 shown(self.removed),
@@ -157,7 +157,7 @@ mod tests {
         tally.add_unanswered(2_000);
         let words =
             ["1 refused", "1 not in yet", "2,000 may be in: no answer came in time", "2 of 5,000 numbers are in"];
-        assert_eq!(tally.words(Deed::Add, Some(5_000)), words);
+        assert_eq!(tally.words(BulkOperation::Add, Some(5_000)), words);
         assert!(!tally.is_whole());
     }
 }

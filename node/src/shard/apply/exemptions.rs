@@ -18,7 +18,7 @@ use crate::shard::draft::Draft;
 use crate::shard::keys::{self, ExemptionName};
 use crate::shard::limits::{self, MAX_ENTRIES};
 use crate::shard::loaded::Loaded;
-use crate::shard::records::{Fate, Kept, fate_of_exemption, read, source_of};
+use crate::shard::records::{EntryState, Kept, fate_of_exemption, read, source_of};
 use crate::shard::requests::{Answered, Kind, Outcome, Subject};
 use crate::shard::{Shard, ShardError, scan};
 
@@ -42,9 +42,9 @@ impl Shard {
         repeated(self.requests.lock().look(request, subject))?;
         let loaded = self.loaded()?;
         match fate_of_exemption(&loaded, name)? {
-            Fate::Stands => return Ok(ShardReply::Granted { id: request }),
-            Fate::Removed => return Err(ShardRefusal::Ended.into()),
-            Fate::Unknown => {}
+            EntryState::Stands => return Ok(ShardReply::Granted { id: request }),
+            EntryState::Removed => return Err(ShardRefusal::Ended.into()),
+            EntryState::Unknown => {}
         }
         if rules == Rules::Today && !force {
             refuse_ended(&loaded, number, &exemption, &all_of(&loaded, (number, tenant))?)?;

@@ -16,7 +16,7 @@ use super::{Done, Rules, Stop};
 use crate::shard::draft::Draft;
 use crate::shard::keys::{self, EntryName, ExemptionName};
 use crate::shard::loaded::Loaded;
-use crate::shard::records::{Fate, Kept, fate_of, fate_of_exemption, read, read_entry};
+use crate::shard::records::{EntryState, Kept, fate_of, fate_of_exemption, read, read_entry};
 use crate::shard::{Shard, ShardError, limits};
 
 impl Shard {
@@ -96,15 +96,15 @@ fn restore_suppression(
     removal: Option<Removal>,
 ) -> Result<bool, Stop> {
     match (fate_of(loaded, name)?, removal) {
-        (Fate::Unknown, None) => draft.list(name, suppression),
-        (Fate::Unknown, Some(removal)) => draft.trace(name, suppression, removal),
-        (Fate::Stands, Some(removal)) => {
+        (EntryState::Unknown, None) => draft.list(name, suppression),
+        (EntryState::Unknown, Some(removal)) => draft.trace(name, suppression, removal),
+        (EntryState::Stands, Some(removal)) => {
             // With the index keys that it has, which need not be those of the copy.
             let stored = read_entry(draft.state(), name)?.ok_or(ShardError::Index)?;
             draft.remove(name, stored, removal)?;
             return Ok(false);
         }
-        (Fate::Stands, None) | (Fate::Removed, _) => return Ok(false),
+        (EntryState::Stands, None) | (EntryState::Removed, _) => return Ok(false),
     }
     Ok(true)
 }
@@ -118,14 +118,14 @@ fn restore_exemption(
 ) -> Result<bool, Stop> {
     let name = ExemptionName { number, tenant: exemption.tenant, id: exemption.id };
     match (fate_of_exemption(loaded, name)?, removal) {
-        (Fate::Unknown, None) => draft.grant(name, exemption),
-        (Fate::Unknown, Some(removal)) => draft.ended(name, exemption, removal),
-        (Fate::Stands, Some(removal)) => {
+        (EntryState::Unknown, None) => draft.grant(name, exemption),
+        (EntryState::Unknown, Some(removal)) => draft.ended(name, exemption, removal),
+        (EntryState::Stands, Some(removal)) => {
             let (stored, _): Kept = read(draft.state(), &name.whole())?.ok_or(ShardError::Index)?;
             draft.end(name, stored, removal);
             return Ok(false);
         }
-        (Fate::Stands, None) | (Fate::Removed, _) => return Ok(false),
+        (EntryState::Stands, None) | (EntryState::Removed, _) => return Ok(false),
     }
     Ok(true)
 }

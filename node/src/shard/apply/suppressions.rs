@@ -14,7 +14,7 @@ use crate::shard::draft::Draft;
 use crate::shard::keys::EntryName;
 use crate::shard::limits::{self, MAX_ENTRIES, MAX_STANDING};
 use crate::shard::loaded::Loaded;
-use crate::shard::records::{Fate, fate_of, fates_of, read_entry};
+use crate::shard::records::{EntryState, fate_of, fates_of, read_entry};
 use crate::shard::requests::{Answered, Kind, Outcome, Subject};
 use crate::shard::{Shard, ShardError};
 
@@ -29,13 +29,13 @@ impl Shard {
         repeated(self.requests.lock().look(request, subject))?;
         let loaded = self.loaded()?;
         match fate_of(&loaded, name)? {
-            Fate::Stands => {
+            EntryState::Stands => {
                 let exemptions_ended = ended_by(&loaded, name)?;
                 return Ok(ShardReply::Suppressed { id: request, exemptions_ended });
             }
             // Acknowledging it again would say that it stands.
-            Fate::Removed => return Err(ShardRefusal::Ended.into()),
-            Fate::Unknown => {}
+            EntryState::Removed => return Err(ShardRefusal::Ended.into()),
+            EntryState::Unknown => {}
         }
         Room::default().take(&loaded, name)?;
         let answered = Answered { request, subject, outcome: Outcome::Suppressed };
@@ -74,11 +74,11 @@ impl Shard {
                 repeated(self.requests.lock().look(name.id, own))?;
             }
             match fate {
-                Fate::Stands => ended_before.push((name.id, ended_by(&loaded, name)?)),
-                Fate::Removed => return Err(ShardRefusal::Ended.into()),
+                EntryState::Stands => ended_before.push((name.id, ended_by(&loaded, name)?)),
+                EntryState::Removed => return Err(ShardRefusal::Ended.into()),
                 // Entries of a request that was carried out leave a trace, so it was another one.
-                Fate::Unknown if before.is_some() => return Err(ShardRefusal::RequestReused.into()),
-                Fate::Unknown => {
+                EntryState::Unknown if before.is_some() => return Err(ShardRefusal::RequestReused.into()),
+                EntryState::Unknown => {
                     room.take(&loaded, name)?;
                     new.push((name, addition.suppression));
                 }

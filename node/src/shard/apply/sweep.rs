@@ -8,7 +8,7 @@ use dnc_core::suppression::Removal;
 
 use super::{Done, Rules};
 use crate::shard::draft::Draft;
-use crate::shard::keys::{self, Standing};
+use crate::shard::keys::{self, LiveKey};
 use crate::shard::records::{Kept, read, read_entry};
 use crate::shard::{Shard, scan_from};
 
@@ -26,7 +26,7 @@ impl Shard {
         let mut due = Vec::new();
         let mut more = false;
         scan_from(tx.state(), &[keys::DUE], &[keys::DUE], |key, _| {
-            let (end, what) = Standing::parse_due(key)?;
+            let (end, what) = LiveKey::parse_due(key)?;
             if end > now_ms {
                 return Ok(ControlFlow::Break(()));
             }
@@ -43,14 +43,14 @@ impl Shard {
         let mut draft = Draft::new(tx);
         for (end, what) in due {
             match what {
-                Standing::Suppression(name) => match read_entry(draft.state(), name)? {
+                LiveKey::Suppression(name) => match read_entry(draft.state(), name)? {
                     Some(suppression) => {
                         draft.remove(name, suppression, removal.clone())?;
                         ended += 1;
                     }
                     None => draft.tx().delete(&name.due(end)),
                 },
-                Standing::Exemption(name) => match read::<Kept>(draft.state(), &name.whole())? {
+                LiveKey::Exemption(name) => match read::<Kept>(draft.state(), &name.whole())? {
                     Some((exemption, None)) => {
                         draft.end(name, exemption, removal.clone());
                         ended += 1;

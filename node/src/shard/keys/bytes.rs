@@ -3,7 +3,7 @@
 use dnc_core::ids::{RegistryId, RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
 
-use super::{EXEMPTED, EntryName, ExemptionName, SUPPRESSED, Standing};
+use super::{EXEMPTED, EntryName, ExemptionName, LiveKey, SUPPRESSED};
 use crate::shard::ShardError;
 
 /// A key being put together.
@@ -79,16 +79,16 @@ impl<'a> Reader<'a> {
         PhoneNumber::from_u64(self.u64()?).map_err(|_| ShardError::Key(self.key.len()))
     }
 
-    pub fn standing(&mut self) -> Result<Standing, ShardError> {
+    pub fn standing(&mut self) -> Result<LiveKey, ShardError> {
         let number = self.number()?;
         let standing = match self.take()? {
             [SUPPRESSED] => {
                 let (registry, tenant) = (RegistryId(self.u32()?), TenantId(self.u32()?));
-                Standing::Suppression(EntryName { number, registry, tenant, id: RequestId(self.u128()?) })
+                LiveKey::Suppression(EntryName { number, registry, tenant, id: RequestId(self.u128()?) })
             }
             [EXEMPTED] => {
                 let tenant = TenantId(self.u32()?);
-                Standing::Exemption(ExemptionName { number, tenant, id: RequestId(self.u128()?) })
+                LiveKey::Exemption(ExemptionName { number, tenant, id: RequestId(self.u128()?) })
             }
             _ => return Err(ShardError::Key(self.key.len())),
         };

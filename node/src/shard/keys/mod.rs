@@ -115,7 +115,7 @@ pub struct BundleId(pub u64, pub u32);
 
 /// Names something that stands for a number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Standing {
+pub enum LiveKey {
     Suppression(EntryName),
     Exemption(ExemptionName),
 }
@@ -218,11 +218,11 @@ impl ExemptionName {
     }
 }
 
-// === impl Standing ===
+// === impl LiveKey ===
 
-impl Standing {
+impl LiveKey {
     /// Reads a key of what ends by itself: when, and what.
-    pub fn parse_due(key: &[u8]) -> Result<(u64, Standing), ShardError> {
+    pub fn parse_due(key: &[u8]) -> Result<(u64, LiveKey), ShardError> {
         let mut reader = Reader::new(key, 1);
         Ok((reader.u64()?, reader.standing()?))
     }
@@ -230,16 +230,16 @@ impl Standing {
     /// Its id.
     pub fn id(&self) -> RequestId {
         match self {
-            Standing::Suppression(name) => name.id,
-            Standing::Exemption(name) => name.id,
+            LiveKey::Suppression(name) => name.id,
+            LiveKey::Exemption(name) => name.id,
         }
     }
 
     /// The number for which it stands.
     pub fn number(&self) -> PhoneNumber {
         match self {
-            Standing::Suppression(name) => name.number,
-            Standing::Exemption(name) => name.number,
+            LiveKey::Suppression(name) => name.number,
+            LiveKey::Exemption(name) => name.number,
         }
     }
 }
@@ -347,8 +347,8 @@ mod tests {
         let name = name();
         let exemption = ExemptionName { number: name.number, tenant: name.tenant, id: name.id };
         assert_eq!(BundleId::parse_common(&BundleId(7, 2).common()).expect("key"), BundleId(7, 2));
-        assert_eq!(Standing::parse_due(&name.due(9)).expect("key"), (9, Standing::Suppression(name)));
-        assert_eq!(Standing::parse_due(&exemption.due(9)).expect("key"), (9, Standing::Exemption(exemption)));
+        assert_eq!(LiveKey::parse_due(&name.due(9)).expect("key"), (9, LiveKey::Suppression(name)));
+        assert_eq!(LiveKey::parse_due(&exemption.due(9)).expect("key"), (9, LiveKey::Exemption(exemption)));
         for ms in [None, Some(5)] {
             let place = name.place(ms);
             assert_eq!(Place::parse(&place.to_bytes()).expect("place"), place);
@@ -389,10 +389,10 @@ mod tests {
     #[test]
     fn a_key_that_is_too_short_or_too_long_is_an_error() {
         assert!(matches!(parse_block(b"b12"), Err(ShardError::Key(3))));
-        assert!(matches!(Standing::parse_due(b""), Err(ShardError::Key(0))));
+        assert!(matches!(LiveKey::parse_due(b""), Err(ShardError::Key(0))));
         let mut long = name().due(9);
         long.push(0);
-        assert!(matches!(Standing::parse_due(&long), Err(ShardError::Key(_))));
+        assert!(matches!(LiveKey::parse_due(&long), Err(ShardError::Key(_))));
         assert!(matches!(Place::parse(&[0; 40]), Err(ShardError::Key(40))));
     }
 }

@@ -5,13 +5,13 @@ use dnc_proto::v1;
 use dnc_read::clock::today;
 
 use super::lists::{age, count, syncs, told};
-use super::{Error, Period, Reports, Whose, mean_ms, share};
+use super::{Error, Period, ReportScope, Reports, mean_ms, share};
 
 // === impl Reports ===
 
 impl Reports {
     /// What was checked in a period, and how old the lists are now.
-    pub async fn compliance(&self, whose: Whose, period: Period) -> Result<v1::ComplianceReport, Error> {
+    pub async fn compliance(&self, whose: ReportScope, period: Period) -> Result<v1::ComplianceReport, Error> {
         let deadline = self.deadline();
         let days = self.counts(whose, period, deadline).await?;
         let live = self.live(whose, deadline).await?;

@@ -7,15 +7,15 @@ use dnc_proto::v1;
 use dnc_read::clock::time;
 use jiff::civil::Date;
 
-use super::{Period, Whose};
+use super::{Period, ReportScope};
 
 /// The registries that somebody is told of: for a tenant its own, and those that it holds for some area.
-pub fn told<'a>(catalog: &'a Catalog, whose: Whose) -> impl Iterator<Item = &'a Registry> + 'a {
+pub fn told<'a>(catalog: &'a Catalog, whose: ReportScope) -> impl Iterator<Item = &'a Registry> + 'a {
     let tenant = whose.tenant().and_then(|id| catalog.tenants.get(&id));
     catalog.registries.values().filter(move |registry| match (whose, registry.owner) {
-        (Whose::All, _) => true,
-        (Whose::Tenant(id), Some(owner)) => id == owner,
-        (Whose::Tenant(_), None) => tenant.is_some_and(|tenant| match &tenant.terms.holds {
+        (ReportScope::All, _) => true,
+        (ReportScope::Tenant(id), Some(owner)) => id == owner,
+        (ReportScope::Tenant(_), None) => tenant.is_some_and(|tenant| match &tenant.terms.holds {
             Holds::Everything => true,
             Holds::These(held) => held.get(&registry.id).is_some_and(|areas| match areas {
                 AreaSet::All => true,
@@ -59,7 +59,7 @@ pub fn age(registry: &Registry, today: Date) -> v1::ListAge {
 }
 
 /// What came of the syncs and loads that began in a period, oldest first.
-pub fn syncs(catalog: &Catalog, whose: Whose, period: Period) -> Vec<v1::SyncShown> {
+pub fn syncs(catalog: &Catalog, whose: ReportScope, period: Period) -> Vec<v1::SyncShown> {
     let mut records: Vec<(&Registry, &SyncRecord)> = told(catalog, whose)
         .flat_map(|registry| registry.sync.history.iter().map(move |record| (registry, record)))
         .filter(|(_, record)| period.contains_ms(record.started_ms))

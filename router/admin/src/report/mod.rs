@@ -45,7 +45,7 @@ pub struct Reports {
 
 /// Of whom a report tells.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Whose {
+pub enum ReportScope {
     /// One tenant.
     Tenant(TenantId),
     /// All of them together.
@@ -89,30 +89,30 @@ impl Failure for Error {
     }
 }
 
-// === impl Whose ===
+// === impl ReportScope ===
 
-impl Whose {
+impl ReportScope {
     /// Of whom a caller asks to be told.
-    pub fn asked(tenant: TenantId, all: bool) -> Result<Whose, Error> {
+    pub fn asked(tenant: TenantId, all: bool) -> Result<ReportScope, Error> {
         match all {
-            false => Ok(Whose::Tenant(tenant)),
-            true if tenant == DEFAULT_TENANT_ID => Ok(Whose::All),
+            false => Ok(ReportScope::Tenant(tenant)),
+            true if tenant == DEFAULT_TENANT_ID => Ok(ReportScope::All),
             true => Err(Error::NotTheirs),
         }
     }
 
     fn tenant(self) -> Option<TenantId> {
         match self {
-            Whose::Tenant(tenant) => Some(tenant),
-            Whose::All => None,
+            ReportScope::Tenant(tenant) => Some(tenant),
+            ReportScope::All => None,
         }
     }
 
     /// The name in a report.
     fn name(self, catalog: &Catalog) -> String {
         match self {
-            Whose::All => "all".into(),
-            Whose::Tenant(id) => catalog.tenants.get(&id).map_or_else(String::new, |tenant| tenant.name.clone()),
+            ReportScope::All => "all".into(),
+            ReportScope::Tenant(id) => catalog.tenants.get(&id).map_or_else(String::new, |tenant| tenant.name.clone()),
         }
     }
 }
@@ -126,7 +126,12 @@ impl Reports {
     }
 
     /// What was counted in a period, by day.
-    async fn counts(&self, whose: Whose, period: Period, deadline: Instant) -> Result<BTreeMap<Date, Counts>, Error> {
+    async fn counts(
+        &self,
+        whose: ReportScope,
+        period: Period,
+        deadline: Instant,
+    ) -> Result<BTreeMap<Date, Counts>, Error> {
         let known = self.cluster.known();
         if !can_answer(&known.catalog) {
             return Err(Error::NotReady);
@@ -153,9 +158,9 @@ impl Reports {
     }
 
     /// Live suppressions.
-    async fn live(&self, whose: Whose, deadline: Instant) -> Result<u64, Error> {
+    async fn live(&self, whose: ReportScope, deadline: Instant) -> Result<u64, Error> {
         let shards = (0..self.cluster.known().catalog.shard_map.shards()).map(ShardId).collect();
-        let counts = |tenant| whose == Whose::All || whose == Whose::Tenant(tenant);
+        let counts = |tenant| whose == ReportScope::All || whose == ReportScope::Tenant(tenant);
         let mut live = 0;
         let mut answers = self.ask(shards, &ShardQuery::Live, deadline);
         while let Some((shard, answer)) = answers.try_next().await? {

@@ -7,13 +7,13 @@ use dnc_read::clock::{now_ms, time, today};
 
 use super::filters::total;
 use super::lists::{sync, told};
-use super::{Error, Period, Reports, Whose, mean_ms, share};
+use super::{Error, Period, ReportScope, Reports, mean_ms, share};
 
 // === impl Reports ===
 
 impl Reports {
     /// What is held now, and what was checked today.
-    pub async fn stats(&self, whose: Whose) -> Result<v1::Stats, Error> {
+    pub async fn stats(&self, whose: ReportScope) -> Result<v1::Stats, Error> {
         let deadline = self.deadline();
         let counts = self.counts(whose, Period::day(today()), deadline).await?.remove(&today()).unwrap_or_default();
         let live = self.live(whose, deadline).await?;
@@ -37,7 +37,7 @@ impl Reports {
 }
 
 /// What the lists hold.
-fn held(catalog: &Catalog, whose: Whose, now_ms: u64) -> v1::Stats {
+fn held(catalog: &Catalog, whose: ReportScope, now_ms: u64) -> v1::Stats {
     let mut held = v1::Stats::default();
     for registry in told(catalog, whose) {
         let list = list(registry, now_ms);

@@ -16,7 +16,7 @@ use jiff::civil::{Date, date};
 
 use super::*;
 
-const DEFAULT: Whose = Whose::Tenant(DEFAULT_TENANT_ID);
+const DEFAULT: ReportScope = ReportScope::Tenant(DEFAULT_TENANT_ID);
 
 fn reports(fake: &Fake) -> Reports {
     Reports::new(fake.shared(), CheckCounters::default(), Duration::from_secs(1))
@@ -111,7 +111,7 @@ async fn a_period_sums_its_days_and_no_other() {
     let report = reports.compliance(DEFAULT, Period::day(before)).await.expect("a report");
     assert_eq!((report.total_checks, report.hit_rate, report.avg_check_time_ms), (0, None, None));
     let days = Period::parse(&before.to_string(), &day.to_string()).expect("a period");
-    let report = reports.compliance(Whose::All, days).await.expect("a report");
+    let report = reports.compliance(ReportScope::All, days).await.expect("a report");
     assert_eq!((report.total_checks, report.tenant.as_str()), (20, "all"));
 }
 
@@ -128,9 +128,9 @@ async fn a_report_survives_the_router_that_counted() {
 
 #[tokio::test]
 async fn only_the_default_tenant_is_told_of_all() {
-    assert!(matches!(Whose::asked(TenantId(2), true), Err(Error::NotTheirs)));
-    assert_eq!(Whose::asked(TenantId(2), false).expect("its own"), Whose::Tenant(TenantId(2)));
-    assert_eq!(Whose::asked(DEFAULT_TENANT_ID, true).expect("may"), Whose::All);
+    assert!(matches!(ReportScope::asked(TenantId(2), true), Err(Error::NotTheirs)));
+    assert_eq!(ReportScope::asked(TenantId(2), false).expect("its own"), ReportScope::Tenant(TenantId(2)));
+    assert_eq!(ReportScope::asked(DEFAULT_TENANT_ID, true).expect("may"), ReportScope::All);
 }
 
 #[tokio::test]
@@ -155,15 +155,15 @@ async fn a_tenant_is_told_of_the_lists_that_it_holds_and_of_no_other() {
     fake.live(RegistryId(2), DEFAULT_TENANT_ID, 3);
     let reports = reports(&fake);
     let period = Period::day(today());
-    let report = reports.compliance(Whose::Tenant(acme), period).await.expect("a report");
+    let report = reports.compliance(ReportScope::Tenant(acme), period).await.expect("a report");
     let expected: Vec<String> = vec!["federal".into(), "acme-sues".into()];
     assert_eq!(names(&report), (expected.clone(), expected));
     assert_eq!(report.suppressions.expect("counted").live, 2 * u64::from(SHARDS));
     let report = reports.compliance(DEFAULT, period).await.expect("a report");
     let expected: Vec<String> = vec!["federal".into(), "tx".into()];
     assert_eq!(names(&report), (expected.clone(), expected));
-    assert_eq!(reports.compliance(Whose::All, period).await.expect("a report").list_ages.len(), 3);
-    let stats = reports.stats(Whose::Tenant(acme)).await.expect("stats");
+    assert_eq!(reports.compliance(ReportScope::All, period).await.expect("a report").list_ages.len(), 3);
+    let stats = reports.stats(ReportScope::Tenant(acme)).await.expect("stats");
     assert_eq!(stats.total_numbers, 200 + u64::from(federal.0) + u64::from(own.0));
 }
 

@@ -18,7 +18,7 @@ pub struct RateLimit {
 
 /// How often to try, and how long to pause in between.
 #[derive(Clone, Copy, Debug)]
-pub struct Patience {
+pub struct RetryPolicy {
     attempts: u32,
     pause: Duration,
     max_pause: Duration,
@@ -67,9 +67,9 @@ impl RateLimit {
     }
 }
 
-// === impl Patience ===
+// === impl RetryPolicy ===
 
-impl Patience {
+impl RetryPolicy {
     /// As the options say.
     pub fn of(options: &SyncOptions) -> Self {
         Self {
@@ -103,8 +103,8 @@ impl Patience {
 mod tests {
     use super::*;
 
-    fn patience() -> Patience {
-        Patience::of(&SyncOptions { attempts: 5, pause_ms: 1_000, max_pause_ms: 3_000, ..SyncOptions::default() })
+    fn patience() -> RetryPolicy {
+        RetryPolicy::of(&SyncOptions { attempts: 5, pause_ms: 1_000, max_pause_ms: 3_000, ..SyncOptions::default() })
     }
 
     #[test]

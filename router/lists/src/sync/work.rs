@@ -19,7 +19,7 @@ use tracing::info;
 use super::choose::{Loaded, choose};
 use super::now::{Phase, ProgressHandle};
 use super::options::SyncOptions;
-use super::pace::{Patience, RateLimit};
+use super::pace::{RateLimit, RetryPolicy};
 use super::pick::{Origin, Picked, held};
 use super::seen::FetchedFiles;
 use super::source::{Location, Source, SourceError};
@@ -277,7 +277,7 @@ impl SyncRun<'_> {
         &self,
         mut attempt: impl FnMut() -> BoxFuture<'b, Result<T, SourceError>>,
     ) -> Result<T, Stopped> {
-        let patience = Patience::of(self.options);
+        let patience = RetryPolicy::of(self.options);
         let mut number = 0;
         loop {
             let why = match self.unless_stopped(attempt()).await? {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use dnc_core::catalog::Catalog;
 use dnc_core::ids::NodeId;
 use dnc_core::{codec, release};
-use dnc_meta_client::discovery::{self, ClusterId, Said};
+use dnc_meta_client::discovery::{self, ClusterId, DiscoveryReply};
 use dnc_meta_client::{CatalogCache, Known, MetaClient, NotTaken};
 use dnc_proto::internal as wire;
 use dnc_tls::Tls;
@@ -147,9 +147,9 @@ async fn copy_of(tls: &Tls, address: &str) -> Option<(String, Catalog)> {
 }
 
 /// Which cluster a catalog is of, and where its nodes serve.
-fn said(catalog: &Catalog) -> Option<Said> {
+fn said(catalog: &Catalog) -> Option<DiscoveryReply> {
     let others = catalog.nodes.values().map(|node| node.addresses.service.clone()).collect();
-    Some(Said { cluster: ClusterId(catalog.founding.as_ref()?.cluster), others })
+    Some(DiscoveryReply { cluster: ClusterId(catalog.founding.as_ref()?.cluster), others })
 }
 
 /// Takes a copy of the catalog in, if it is one and newer.

@@ -12,8 +12,8 @@ use tonic::{Request, Response, Status};
 use tracing::Instrument;
 
 use super::{named, shown_id, status};
-use crate::api::caller::grpc_request_id;
 use crate::api::state::State;
+use crate::caller::grpc_request_id;
 
 /// Events that wait for a slow caller; more are left out, except for the last.
 const EVENTS: usize = 64;

@@ -8,9 +8,9 @@ use tonic::{Request, Response, Status};
 
 use super::single::SingleCheck;
 use super::{bulk, named, packed, status, tenant};
-use crate::api::caller::{self, Caller};
 use crate::api::state::State;
 use crate::authentication::{self, Session};
+use crate::caller::{self, Caller};
 use crate::telemetry::{self, Api};
 
 /// Checks over gRPC.

@@ -7,8 +7,8 @@ use tonic::{Request, Response, Status};
 use tracing::Instrument;
 
 use super::{named, status};
-use crate::api::caller::grpc_request_id;
 use crate::api::state::State;
+use crate::caller::grpc_request_id;
 
 /// What operators see and do, over gRPC.
 pub struct Service(pub State);

@@ -17,9 +17,9 @@ use tonic::Status;
 use super::single::Single;
 use super::{named_error, packed, single, status};
 use crate::admission::Permit;
-use crate::api::caller;
 use crate::api::state::State;
 use crate::authentication::{Peer, Refused, Session, bearer, doors};
+use crate::caller;
 
 /// Judges calls that are taken out of their connections.
 pub struct ShortcutHandler {

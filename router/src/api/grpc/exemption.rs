@@ -8,8 +8,8 @@ use tracing::Instrument;
 
 use super::suppression::{outcome, refused};
 use super::{named, status, tenant};
-use crate::api::caller::grpc_request_id;
 use crate::api::state::State;
+use crate::caller::grpc_request_id;
 
 /// Exemptions over gRPC.
 pub struct Service(pub State);

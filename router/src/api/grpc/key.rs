@@ -6,10 +6,10 @@ use tonic::{Request, Response, Status};
 use tracing::Instrument;
 
 use super::{named, status, tenant};
-use crate::api::caller::grpc_request_id;
 use crate::api::catalog;
 use crate::api::state::State;
 use crate::authentication::Session;
+use crate::caller::grpc_request_id;
 
 /// API keys over gRPC.
 pub struct Service(pub State);

@@ -29,7 +29,7 @@ mod sync;
 mod tenant;
 mod versions;
 
-use dnc_proto::{PUSHBACK_KEY, REQUEST_ID_KEY, TENANT_KEY};
+use dnc_proto::{REQUEST_ID_KEY, TENANT_KEY};
 use std::convert::Infallible;
 use std::task::{Context, Poll};
 
@@ -48,32 +48,27 @@ use dnc_proto::v1::suppression_service_server::SuppressionServiceServer;
 use dnc_proto::v1::sync_service_server::SyncServiceServer;
 use dnc_proto::v1::tenant_service_server::TenantServiceServer;
 use dnc_proto::v1::version_service_server::VersionServiceServer;
-use dnc_read::failure::{Failure, Kind, millis};
 use dnc_read::privacy::{log_key, masked};
 use futures::future::{BoxFuture, ready};
 use futures::{FutureExt, TryFutureExt};
 use http::HeaderValue;
 use hyper::body::Incoming;
 use hyper::{Request, Response};
+use tonic::Status;
 use tonic::body::Body;
-use tonic::metadata::{Ascii, AsciiMetadataValue, MetadataMap, MetadataValue};
+use tonic::metadata::MetadataMap;
 use tonic::service::Routes;
-use tonic::{Code, Status};
 use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
-use tonic_types::{ErrorDetails, StatusExt};
 use tower::Service;
 
 pub use self::direct::ShortcutHandler;
-use super::caller;
 use super::state::State;
-use crate::telemetry::{self, Api};
+use crate::caller;
+use crate::grpc_status::{name, named_error, status};
 
 /// Largest request, bytes: a bulk of the most numbers with the longest ids, or a piece of an import.
 const MAX_REQUEST_BYTES: usize = 16 << 20;
-
-/// Longest message of a status: it travels in a header, whose size callers limit.
-const MAX_STATUS_CHARS: usize = 4_000;
 
 /// The services that health reports on; the empty name is the whole process.
 const SERVICES: [&str; 13] = [
@@ -175,46 +170,6 @@ pub async fn report(reporter: &HealthReporter, ready: bool) {
     }
 }
 
-/// A failure as a status, counted.
-pub fn status(failure: &impl Failure) -> Status {
-    let code = match failure.kind() {
-        Kind::Invalid => Code::InvalidArgument,
-        Kind::Unauthenticated => Code::Unauthenticated,
-        Kind::Forbidden => Code::PermissionDenied,
-        Kind::NotFound => Code::NotFound,
-        Kind::Precondition => Code::FailedPrecondition,
-        Kind::Exists => Code::AlreadyExists,
-        Kind::Aborted => Code::Aborted,
-        Kind::Exhausted => Code::ResourceExhausted,
-        Kind::Unavailable => Code::Unavailable,
-        Kind::Internal => Code::Internal,
-    };
-    telemetry::error(Api::Grpc, code_name(code));
-    let message: String = failure.to_string().chars().take(MAX_STATUS_CHARS).collect();
-    let Some(wait) = failure.retry_after() else {
-        return Status::new(code, message);
-    };
-    // For clients that try again by themselves, and for programs that read what came with an error.
-    let mut status = Status::with_error_details(code, message, ErrorDetails::with_retry_info(Some(wait)));
-    status.metadata_mut().insert(PUSHBACK_KEY, AsciiMetadataValue::from(millis(wait)));
-    status
-}
-
-fn code_name(code: Code) -> &'static str {
-    match code {
-        Code::InvalidArgument => "invalid_argument",
-        Code::Unauthenticated => "unauthenticated",
-        Code::PermissionDenied => "permission_denied",
-        Code::NotFound => "not_found",
-        Code::FailedPrecondition => "failed_precondition",
-        Code::AlreadyExists => "already_exists",
-        Code::Aborted => "aborted",
-        Code::ResourceExhausted => "resource_exhausted",
-        Code::Unavailable => "unavailable",
-        _ => "internal",
-    }
-}
-
 /// The tenant that a call names in its metadata.
 #[allow(clippy::result_large_err)] // tonic's own error type.
 fn tenant(state: &State, metadata: &MetadataMap) -> Result<TenantId, Status> {
@@ -232,16 +187,4 @@ fn named<T>(message: T, request_id: &str) -> tonic::Response<T> {
     let mut response = tonic::Response::new(message);
     name(response.metadata_mut(), request_id);
     response
-}
-
-/// An error that names its request.
-pub fn named_error(mut status: Status, request_id: &str) -> Status {
-    name(status.metadata_mut(), request_id);
-    status
-}
-
-fn name(metadata: &mut MetadataMap, request_id: &str) {
-    if let Ok(id) = MetadataValue::<Ascii>::try_from(request_id) {
-        metadata.insert(REQUEST_ID_KEY, id);
-    }
 }

@@ -11,10 +11,10 @@ use tonic::Status;
 
 use super::check::within_limit;
 use super::status;
-use crate::api::caller::{self, Caller};
 use crate::api::checks::Packed;
 use crate::api::state::State;
 use crate::authentication::{self, Session};
+use crate::caller::{self, Caller};
 use crate::telemetry::{self, Api};
 
 /// Judges a bulk. The request's id comes back with the answer.

@@ -13,9 +13,9 @@ use tonic::{Request, Response, Status, Streaming};
 use tracing::Instrument;
 
 use super::{named, status, versions};
-use crate::api::caller::grpc_request_id;
 use crate::api::catalog::{self, Detail};
 use crate::api::state::State;
+use crate::caller::grpc_request_id;
 
 /// Events of one import that wait for a slow caller; more are left out, except for the last.
 const EVENTS: usize = 64;

@@ -1,13 +1,13 @@
 //! `ReportService`.
 
-use dnc_admin::report::{Period, Whose};
+use dnc_admin::report::{Period, ReportScope};
 use dnc_proto::v1;
 use dnc_proto::v1::report_service_server::ReportService;
 use tonic::{Request, Response, Status};
 
 use super::{named, status, tenant};
-use crate::api::caller::grpc_request_id;
 use crate::api::state::State;
+use crate::caller::grpc_request_id;
 
 /// Reports over gRPC.
 pub struct Service(pub State);
@@ -22,7 +22,7 @@ impl ReportService for Service {
         let tenant = tenant(&self.0, request.metadata())?;
         let request = request.into_inner();
         let period = Period::parse(&request.start_date, &request.end_date).map_err(|why| status(&why))?;
-        let whose = Whose::asked(tenant, request.all_tenants).map_err(|why| status(&why))?;
+        let whose = ReportScope::asked(tenant, request.all_tenants).map_err(|why| status(&why))?;
         let report = self.0.reports.compliance(whose, period).await.map_err(|why| status(&why))?;
         Ok(named(report, &request_id))
     }
@@ -30,7 +30,7 @@ impl ReportService for Service {
     async fn get_stats(&self, request: Request<v1::StatsRequest>) -> Result<Response<v1::Stats>, Status> {
         let request_id = grpc_request_id(request.metadata());
         let tenant = tenant(&self.0, request.metadata())?;
-        let whose = Whose::asked(tenant, request.get_ref().all_tenants).map_err(|why| status(&why))?;
+        let whose = ReportScope::asked(tenant, request.get_ref().all_tenants).map_err(|why| status(&why))?;
         let stats = self.0.reports.stats(whose).await.map_err(|why| status(&why))?;
         Ok(named(stats, &request_id))
     }

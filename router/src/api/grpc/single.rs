@@ -17,8 +17,8 @@ use tonic::Status;
 use super::direct::Admitted;
 use super::status;
 use crate::admission::Permit;
-use crate::api::caller::{self, Caller};
 use crate::api::checks::Checks;
+use crate::caller::{self, Caller};
 use crate::telemetry::Api;
 
 /// After so long those are answered that can be, and the others are asked about again.

@@ -14,8 +14,8 @@ use tonic::{Request, Response, Status, Streaming};
 use tracing::Instrument;
 
 use super::{named, status, tenant};
-use crate::api::caller::{grpc_request_id, grpc_timeout, time_for};
 use crate::api::state::State;
+use crate::caller::{grpc_request_id, grpc_timeout, time_for};
 
 /// Opt-outs over gRPC.
 pub struct Service(pub State);

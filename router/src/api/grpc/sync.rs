@@ -6,9 +6,9 @@ use tonic::{Request, Response, Status};
 use tracing::Instrument;
 
 use super::{named, status, tenant};
-use crate::api::caller::grpc_request_id;
 use crate::api::state::State;
 use crate::api::syncs;
+use crate::caller::grpc_request_id;
 
 /// Syncs over gRPC.
 pub struct Service(pub State);

@@ -7,9 +7,9 @@ use tonic::{Request, Response, Status};
 use tracing::Instrument;
 
 use super::{named, status};
-use crate::api::caller::grpc_request_id;
 use crate::api::catalog;
 use crate::api::state::State;
+use crate::caller::grpc_request_id;
 
 /// Tenants over gRPC.
 pub struct Service(pub State);

@@ -19,9 +19,9 @@ use super::frame::RequestId;
 use super::openapi::{PhoneText, TenantHeader};
 use super::problem::Problem;
 use super::read::{Authenticated, Body, Params, PhonePath, Tenant};
-use crate::api::caller::{self, Caller};
 use crate::api::state::State;
 use crate::authentication;
+use crate::caller::{self, Caller};
 use crate::telemetry::{self, Api};
 
 /// Parameters of a check by path.

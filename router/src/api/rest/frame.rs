@@ -10,8 +10,8 @@ use dnc_read::privacy::{log_key, masked};
 use tracing::Instrument;
 
 use super::problem;
-use crate::api::caller;
 use crate::api::state::State;
+use crate::caller;
 use crate::telemetry::{self, Api};
 
 /// The id of the request being answered.

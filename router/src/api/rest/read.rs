@@ -16,9 +16,9 @@ use serde::de::DeserializeOwned;
 use serde_json::error::Category;
 
 use super::problem::Problem;
-use crate::api::caller;
 use crate::api::state::State;
 use crate::authentication::Session;
+use crate::caller;
 
 /// Longest part of a body that is repeated in an error, in characters.
 const MAX_DETAIL_CHARS: usize = 300;

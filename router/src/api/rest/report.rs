@@ -2,7 +2,7 @@
 
 use axum::Json;
 use axum::extract::State as Shared;
-use dnc_admin::report::{Period, Whose};
+use dnc_admin::report::{Period, ReportScope};
 use dnc_proto::v1;
 use serde::Deserialize;
 use utoipa::IntoParams;
@@ -69,7 +69,7 @@ pub async fn compliance(
     Params(params): Params<ComplianceParams>,
 ) -> Result<Json<v1::ComplianceReport>, Problem> {
     let period = Period::parse(&params.start_date, &params.end_date).map_err(Problem::in_parameters)?;
-    let whose = Whose::asked(tenant, params.all_tenants).map_err(Problem::in_parameters)?;
+    let whose = ReportScope::asked(tenant, params.all_tenants).map_err(Problem::in_parameters)?;
     state.reports.compliance(whose, period).await.map(Json).map_err(Problem::in_parameters)
 }
 
@@ -90,7 +90,7 @@ pub async fn stats(
     Tenant(tenant): Tenant,
     Params(params): Params<StatsParams>,
 ) -> Result<Json<v1::Stats>, Problem> {
-    let whose = Whose::asked(tenant, params.all_tenants).map_err(Problem::in_parameters)?;
+    let whose = ReportScope::asked(tenant, params.all_tenants).map_err(Problem::in_parameters)?;
     state.reports.stats(whose).await.map(Json).map_err(Problem::in_parameters)
 }
 

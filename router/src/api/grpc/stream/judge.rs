@@ -13,9 +13,9 @@ use tokio::time::Instant;
 
 use super::Who;
 use super::requests::Request;
-use crate::api::caller::Caller;
 use crate::api::checks::Checks;
 use crate::api::grpc::check::too_long;
+use crate::caller::Caller;
 use crate::telemetry::Api;
 
 /// Cuts a batch where the brand or campaign changes; on most streams nowhere.

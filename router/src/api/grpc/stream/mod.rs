@@ -31,10 +31,10 @@ use self::answers::{Answers, Batch};
 use self::judge::{by_call, judge};
 use self::requests::Requests;
 use super::tenant;
-use crate::api::caller;
 use crate::api::checks::Checks;
 use crate::api::state::State;
 use crate::authentication::Session;
+use crate::caller;
 use crate::options::STREAM_WINDOW;
 
 /// The method's name.

@@ -12,16 +12,16 @@ use crate::bootstrap::member::{named, places};
 
 /// What does not fit.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Misfit {
+pub(crate) struct ConfigMismatch {
     /// They belong to the group, and this one was started without them.
     unknown: BTreeSet<u64>,
     /// This one was started with them, and they do not belong to the group.
     outside: BTreeSet<u64>,
 }
 
-// === impl Misfit ===
+// === impl ConfigMismatch ===
 
-impl Misfit {
+impl ConfigMismatch {
     pub(crate) fn of(configured: &BTreeSet<u64>, members: &[NodeId]) -> Self {
         let group = places(members.iter().copied());
         Self { unknown: &group - configured, outside: configured - &group }
@@ -54,8 +54,8 @@ mod tests {
 
     #[test]
     fn a_list_fits_whatever_folders_the_voters_have() {
-        let misfit = |configured: &[u64]| Misfit::of(&configured.iter().copied().collect(), &[1, 2, 5_003]);
-        assert_eq!(misfit(&[1, 2, 3]), Misfit::default());
-        assert_eq!(misfit(&[1, 3, 4]), Misfit { unknown: [2].into(), outside: [4].into() });
+        let misfit = |configured: &[u64]| ConfigMismatch::of(&configured.iter().copied().collect(), &[1, 2, 5_003]);
+        assert_eq!(misfit(&[1, 2, 3]), ConfigMismatch::default());
+        assert_eq!(misfit(&[1, 3, 4]), ConfigMismatch { unknown: [2].into(), outside: [4].into() });
     }
 }

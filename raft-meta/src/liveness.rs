@@ -10,7 +10,7 @@ pub(crate) struct SilenceLog {
 
 /// What has changed since.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct News {
+pub(crate) struct LivenessChanges {
     /// They have fallen silent.
     pub(crate) gone: Vec<u64>,
     /// They answer again.
@@ -21,11 +21,11 @@ pub(crate) struct News {
 
 impl SilenceLog {
     /// Takes in who does not answer now, of all that there are. Who is not there any more is not spoken of.
-    pub(crate) fn see(&mut self, silent: BTreeSet<u64>, all: impl Fn(u64) -> bool) -> News {
+    pub(crate) fn see(&mut self, silent: BTreeSet<u64>, all: impl Fn(u64) -> bool) -> LivenessChanges {
         let gone = silent.difference(&self.silent).copied().collect();
         let back = self.silent.difference(&silent).copied().filter(|id| all(*id)).collect();
         self.silent = silent;
-        News { gone, back }
+        LivenessChanges { gone, back }
     }
 }
 
@@ -37,7 +37,7 @@ mod tests {
     fn who_falls_silent_or_comes_back_is_named_once() {
         let mut attendance = SilenceLog::default();
         let mut see = |silent: &[u64]| {
-            let News { gone, back } = attendance.see(silent.iter().copied().collect(), |id| id != 9);
+            let LivenessChanges { gone, back } = attendance.see(silent.iter().copied().collect(), |id| id != 9);
             (gone, back)
         };
         assert_eq!(see(&[]), (vec![], vec![]));
