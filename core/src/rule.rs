@@ -1,17 +1,19 @@
 //! Rules: patterns that list numbers without naming them.
 //!
 //! All rules are evaluated for every check, so they are prepared once for each catalog that changes
-//! them: area codes, exchanges and prefixes are looked up, regular expressions are run as one set in
+//! them: area codes, exchanges and prefixes are looked up, regular expressions are run as sets in
 //! time linear in the number's digits. [`RuleSet`] is that preparation.
 
 mod examples;
+mod regexes;
 
 use std::fmt;
 use std::sync::Arc;
 
-use regex::bytes::{Regex, RegexBuilder, RegexSet, RegexSetBuilder};
+use regex::bytes::{Regex, RegexBuilder};
 use serde::{Deserialize, Serialize};
 
+use self::regexes::Regexes;
 use crate::area::Area;
 use crate::ids::{RequestId, TenantId};
 use crate::number::PhoneNumber;
@@ -174,19 +176,9 @@ pub struct RuleSet {
     by_area: Vec<(Area, u32)>,
     by_exchange: Vec<(u16, u32)>,
     by_prefix: Vec<(u32, u32)>,
-    regexes: Arc<Regexes>,
-    /// Which rule each of the regular expressions is.
+    regexes: Regexes,
+    /// Which rules are regular expressions.
     by_regex: Vec<u32>,
-}
-
-/// The regular expressions among the rules, compiled as one.
-#[derive(Default)]
-struct Regexes {
-    rules: Vec<Arc<Rule>>,
-    /// Those that this program can compile, and their places in `rules`.
-    compiled: Option<(RegexSet, Vec<usize>)>,
-    /// The others list every number, for what they should list is not known.
-    unreadable: Vec<usize>,
 }
 
 // === impl RuleSet ===
@@ -204,24 +196,19 @@ impl RuleSet {
         let grew = self.rules.len() <= rules.len() && self.rules.iter().zip(rules.values()).all(same);
         let mut set = if grew { self.clone() } else { RuleSet::default() };
         set.of = rules.clone();
-        let mut regexes = if grew { self.regexes.rules.clone() } else { Vec::new() };
         for (rule, at) in rules.values().zip(0u32..).skip(set.rules.len()) {
             match &rule.pattern {
                 Pattern::AreaCode(area) => set.by_area.push((*area, at)),
                 Pattern::Exchange(exchange) => set.by_exchange.push((*exchange, at)),
                 Pattern::Prefix(prefix) => set.by_prefix.push((*prefix, at)),
-                Pattern::Regex(_) => {
-                    regexes.push(Arc::clone(rule));
-                    set.by_regex.push(at);
-                }
+                Pattern::Regex(_) => set.by_regex.push(at),
             }
             set.rules.push(Arc::clone(rule));
         }
         set.by_area.sort();
         set.by_exchange.sort();
         set.by_prefix.sort();
-        set.regexes =
-            if self.regexes.rules == regexes { Arc::clone(&self.regexes) } else { Arc::new(Regexes::new(regexes)) };
+        set.regexes = self.regexes.then(&set.rules, &set.by_regex);
         set
     }
 
@@ -255,7 +242,7 @@ impl RuleSet {
             found.extend(of(&self.by_exchange, exchange));
             found.extend(of(&self.by_prefix, prefix));
         }
-        found.extend(self.regexes.matching(number).map(|at| self.by_regex[at]));
+        self.regexes.find(number, tenant, &mut found);
         found.sort_unstable();
         found
             .into_iter()
@@ -269,44 +256,6 @@ impl RuleSet {
 fn of<K: Ord + Copy>(index: &[(K, u32)], key: K) -> impl Iterator<Item = u32> + '_ {
     let first = index.partition_point(|(other, _)| *other < key);
     index[first..].iter().take_while(move |(other, _)| *other == key).map(|(_, at)| *at)
-}
-
-// === impl Regexes ===
-
-impl Regexes {
-    fn new(rules: Vec<Arc<Rule>>) -> Regexes {
-        let mut unreadable = Vec::new();
-        let (mut texts, mut places) = (Vec::new(), Vec::new());
-        for (rule, at) in rules.iter().zip(0..) {
-            match &rule.pattern {
-                Pattern::Regex(text) if compile(text).is_ok() => {
-                    texts.push(text.as_str());
-                    places.push(at);
-                }
-                _ => unreadable.push(at),
-            }
-        }
-        // Each has been found small enough by itself.
-        let whole = MAX_COMPILED_BYTES * texts.len().max(1);
-        let compiled = match RegexSetBuilder::new(&texts).unicode(false).size_limit(whole).build() {
-            Ok(_) if texts.is_empty() => None,
-            Ok(compiled) => Some((compiled, places)),
-            Err(_) => {
-                unreadable.extend(places);
-                None
-            }
-        };
-        Regexes { rules, compiled, unreadable }
-    }
-
-    /// The places of those that list a number.
-    fn matching(&self, number: PhoneNumber) -> impl Iterator<Item = usize> + '_ {
-        let matched = self
-            .compiled
-            .iter()
-            .flat_map(move |(set, places)| set.matches(number.to_string().as_bytes()).into_iter().map(|at| places[at]));
-        self.unreadable.iter().copied().chain(matched)
-    }
 }
 
 impl FromIterator<Rule> for RuleSet {

@@ -10,7 +10,7 @@
 //! - A field or a variant keeps its name for good (`#[serde(rename)]`, if the code's name changes) and its type.
 //! - Where that is not enough, a type names its predecessor: `#[serde(from = "...")]`.
 //!
-//! Golden bytes of every type are in `tests/golden.txt`: a change that breaks one of these rules breaks a test.
+//! Golden bytes of every type are in `core/tests/golden/`: a change that breaks one of these rules breaks a test.
 //!
 //! The first byte says how the rest is written. [`codec3`] reads what release 0.1 stored.
 
