@@ -59,6 +59,9 @@ pub(crate) struct Db {
     open: Arc<()>,
 }
 
+/// So many new tables of state are compacted together. Numbers come in no order, so each compaction writes the whole level below again,
+/// however little is new.
+const NEW_TABLES_MERGED: i32 = 10;
 /// So many new tables that are not compacted slow all writes down.
 pub(crate) const NEW_TABLES_SLOW: i32 = 40;
 
@@ -298,6 +301,9 @@ fn family_options(options: &StoreOptions, cache: &Cache, family: Family) -> Opti
     result.set_compression_per_level(&[new, old, old, old, old, old, old]);
     result.set_write_buffer_size(options.write_buffer_mib << 20);
     result.set_max_write_buffer_number(4);
+    if family == Family::Data {
+        result.set_level_zero_file_num_compaction_trigger(NEW_TABLES_MERGED);
+    }
     // A stalled write would hold up heartbeats, so writes are slowed late.
     result.set_level_zero_slowdown_writes_trigger(NEW_TABLES_SLOW);
     result.set_level_zero_stop_writes_trigger(2 * NEW_TABLES_SLOW);

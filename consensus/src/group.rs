@@ -23,7 +23,6 @@ use crate::lease::{Claim, Lease, Moment};
 use crate::pace;
 use crate::raft_types::{Command, Raft, Types, position};
 use crate::replica::Replica;
-use crate::state_machine::LARGE_COMMAND_BYTES;
 use crate::types::{GroupId, LogPosition, NodeId, Role, Tail};
 
 /// A replica that runs in this process. Cheap to clone; all clones are the same replica.
@@ -281,7 +280,7 @@ impl Group {
         }
         let deadline = Instant::now() + limit;
         // Whoever does not lead says so at once.
-        if command.len() >= LARGE_COMMAND_BYTES && self.is_leader() {
+        if command.len() >= pace::BULK_BYTES && self.is_leader() {
             pace::wait_until(self.inner.replica.store.db(), Instant::now() + limit / 4).await;
         }
         let written = self.inner.raft.client_write(Command(command.into()));

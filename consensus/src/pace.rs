@@ -8,6 +8,9 @@ use std::time::{Duration, Instant};
 
 use crate::db::{Db, Family, NEW_TABLES_SLOW};
 
+/// Commands from this size on count as parts of bulks: some dozens of entries.
+pub(crate) const BULK_BYTES: usize = 4 << 10;
+
 /// Full memtables that may wait to be written. RocksDB slows down at three, and stops at four.
 const MEMTABLES_MAX: i32 = 1;
 

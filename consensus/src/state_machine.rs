@@ -41,9 +41,8 @@ pub(crate) struct Builder {
     meta: SnapshotMeta,
 }
 
-/// Commands from this size on are parts of bulks: they wait while the disk has much to catch up with, and are applied where that
-/// holds up nobody.
-pub(crate) const LARGE_COMMAND_BYTES: usize = 16 << 10;
+/// Commands from this size on are applied where that holds up nobody.
+const LARGE_COMMAND_BYTES: usize = 16 << 10;
 
 /// Small commands are applied in a row for this long before other tasks have their turn.
 const TURN: Duration = Duration::from_millis(5);

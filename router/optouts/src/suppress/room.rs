@@ -11,12 +11,12 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout, timeout_at};
 
 /// Entries that are on their way at a time. That is enough to keep the shards busy.
-const ENTRIES: usize = 2_000;
+const ENTRIES: usize = 4_000;
 /// A shard that can write has done so by then. One that cannot must not keep the entries of others waiting.
 const USUAL: Duration = Duration::from_secs(1);
 /// For so long after a single write commands take turns, and have so many entries at most.
 const SHARED: Duration = Duration::from_secs(5);
-const SHARED_ENTRIES: usize = 64;
+const SHARED_ENTRIES: usize = 32;
 /// A command with no more time left waits for no turn: with slow disks or distant nodes its bulk would not end in time.
 const URGENT: Duration = Duration::from_secs(3);
 
