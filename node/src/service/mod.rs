@@ -199,7 +199,8 @@ impl NodeService for Service {
         &self,
         request: Request<wire::ChangeGroupRequest>,
     ) -> Result<Response<wire::ChangeGroupResponse>, Status> {
-        self.asked_by_no_node(&request)?;
+        dnc_tls::only(&[Role::Meta], dnc_tls::peer(request.extensions()))?;
+        self.meant_for_this(&request)?;
         self.change(request.into_inner()).await.map(Response::new)
     }
 

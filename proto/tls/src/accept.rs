@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
 use crate::clear::{self, Other};
-use crate::connection::Connection;
+use crate::connection::{Connection, buffered};
 use crate::identity::Role;
 use crate::material::Material;
 use crate::refusal::{self, hold};
@@ -39,7 +39,7 @@ pub enum Port {
 
 /// What becomes of whoever shows no certificate where processes of the cluster speak.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Strangers {
+enum AnonymousPolicy {
     /// He may enter, and is kept apart.
     Enter,
     /// He may not.
@@ -52,9 +52,9 @@ pub type Incoming = BoxStream<'static, io::Result<Connection>>;
 // === impl Port ===
 
 impl Port {
-    fn config(self, strangers: Strangers, material: &Material) -> Arc<ServerConfig> {
+    fn config(self, strangers: AnonymousPolicy, material: &Material) -> Arc<ServerConfig> {
         Arc::clone(match self {
-            Port::Only(_) | Port::Internal(_) if strangers == Strangers::Enter => &material.open,
+            Port::Only(_) | Port::Internal(_) if strangers == AnonymousPolicy::Enter => &material.open,
             Port::Only(_) | Port::Internal(_) => &material.internal,
             Port::Grpc => &material.grpc,
             Port::Http => &material.http,
@@ -68,10 +68,10 @@ impl Tls {
     /// Takes a connection in; none if whoever opened it may not enter, which is said here. Not to be waited for where others
     /// are accepted: it can take some seconds.
     pub async fn accept(&self, socket: TcpStream, port: Port) -> Option<Connection> {
-        self.admit(socket, port, Strangers::StayOut).await
+        self.admit(socket, port, AnonymousPolicy::StayOut).await
     }
 
-    async fn admit(&self, socket: TcpStream, port: Port, strangers: Strangers) -> Option<Connection> {
+    async fn admit(&self, socket: TcpStream, port: Port, strangers: AnonymousPolicy) -> Option<Connection> {
         if let Err(error) = socket.set_nodelay(true) {
             tracing::debug!(%error, "set TCP_NODELAY");
         }
@@ -94,7 +94,7 @@ impl Tls {
 
     /// The connections of a listener, for tonic's servers. Handshakes go on side by side.
     pub fn incoming(&self, listener: TcpListener, port: Port) -> Incoming {
-        self.take_in(listener, port, Strangers::StayOut)
+        self.take_in(listener, port, AnonymousPolicy::StayOut)
     }
 
     /// The same for processes with these roles; and apart from them, those who show no certificate: they are here to get one, and must
@@ -102,7 +102,7 @@ impl Tls {
     pub fn incoming_and_strangers(&self, listener: TcpListener, roles: &'static [Role]) -> (Incoming, Incoming) {
         let (mut apart, strangers) = mpsc::channel(STRANGERS);
         let places = Arc::new(Semaphore::new(STRANGERS));
-        let incoming = self.take_in(listener, Port::Internal(roles), Strangers::Enter).filter_map(move |taken| {
+        let incoming = self.take_in(listener, Port::Internal(roles), AnonymousPolicy::Enter).filter_map(move |taken| {
             let known = match taken {
                 Ok(connection) if connection.is_strangers() => {
                     // Whoever finds no place is closed out, and comes again.
@@ -118,7 +118,7 @@ impl Tls {
         (incoming.boxed(), strangers.boxed())
     }
 
-    fn take_in(&self, listener: TcpListener, port: Port, strangers: Strangers) -> Incoming {
+    fn take_in(&self, listener: TcpListener, port: Port, strangers: AnonymousPolicy) -> Incoming {
         let tls = self.clone();
         let beginning = (listener, FuturesUnordered::new());
         let next = move |(listener, mut handshakes): (TcpListener, FuturesUnordered<_>)| {
@@ -149,13 +149,18 @@ impl Tls {
 // === impl Shared ===
 
 impl Shared {
-    async fn take(self: &Arc<Self>, socket: TcpStream, port: Port, strangers: Strangers) -> io::Result<Connection> {
+    async fn take(
+        self: &Arc<Self>,
+        socket: TcpStream,
+        port: Port,
+        strangers: AnonymousPolicy,
+    ) -> io::Result<Connection> {
         let _turn = self.handshakes.acquire().await.map_err(io::Error::other)?;
         let current = self.current.load_full();
-        let stream = TlsAcceptor::from(port.config(strangers, &current)).accept(socket).await?;
+        let stream = TlsAcceptor::from(port.config(strangers, &current)).accept(buffered(socket)).await?;
         let certificates = stream.get_ref().1.peer_certificates();
         let peer = match port {
-            Port::Only(_) | Port::Internal(_) if strangers == Strangers::Enter && certificates.is_none() => None,
+            Port::Only(_) | Port::Internal(_) if strangers == AnonymousPolicy::Enter && certificates.is_none() => None,
             Port::Only(role) => Some(hold(&current.identity, certificates, &[role])?),
             Port::Internal(roles) => Some(hold(&current.identity, certificates, roles)?),
             Port::Grpc | Port::Http => None,

@@ -13,7 +13,7 @@ use tower::service_fn;
 
 use crate::certificate::host;
 use crate::clear::Other;
-use crate::connection::Connection;
+use crate::connection::{Connection, buffered};
 use crate::identity::Role;
 use crate::refusal::{self, hold};
 use crate::trust::Trust;
@@ -82,7 +82,7 @@ impl Shared {
     async fn open(self: &Arc<Self>, socket: TcpStream, address: &str, role: Role) -> io::Result<Connection> {
         let current = self.current.load_full();
         let connector = TlsConnector::from(current.client.clone());
-        let stream = connector.connect(server_name(address)?, socket).await?;
+        let stream = connector.connect(server_name(address)?, buffered(socket)).await?;
         let certificates = stream.get_ref().1.peer_certificates();
         let peer = hold(&current.identity, certificates, &[role])?;
         let trust = Trust::new(self, current, certificates, peer, Some(address));

@@ -7,7 +7,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, BufReader, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio_rustls::TlsStream;
@@ -17,6 +17,9 @@ use tonic::transport::server::Connected;
 use crate::certificate::Peer;
 use crate::clear::{Counted, Other};
 use crate::trust::Trust;
+
+/// Bytes that are read from a socket at once below TLS: a whole record.
+const READ_AHEAD: usize = 17 << 10;
 
 /// A connection that was taken in or opened.
 ///
@@ -35,7 +38,7 @@ pub struct Connection {
 
 enum Stream {
     Clear(TcpStream),
-    Tls(Box<TlsStream<TcpStream>>),
+    Tls(Box<TlsStream<BufReader<TcpStream>>>),
 }
 
 /// Who is at the other end of a connection. Servers find it among the extensions of each call.
@@ -52,6 +55,11 @@ pub fn peer(call: &Extensions) -> Option<&Peer> {
     call.get::<ConnectionInfo>()?.peer.as_deref()
 }
 
+/// A socket as TLS reads it. By itself rustls makes a system call for every 4 KiB.
+pub(crate) fn buffered(socket: TcpStream) -> BufReader<TcpStream> {
+    BufReader::with_capacity(READ_AHEAD, socket)
+}
+
 // === impl Connection ===
 
 impl Connection {
@@ -66,10 +74,10 @@ impl Connection {
     }
 
     /// After a handshake; with somebody from outside there is nothing to trust in.
-    pub(crate) fn secured(stream: impl Into<TlsStream<TcpStream>>, trust: Option<Box<Trust>>) -> Connection {
+    pub(crate) fn secured(stream: impl Into<TlsStream<BufReader<TcpStream>>>, trust: Option<Box<Trust>>) -> Connection {
         let stream = stream.into();
         let peer = trust.as_ref().map(|trust| Arc::clone(trust.peer()));
-        let info = ConnectionInfo { address: stream.get_ref().0.peer_addr().ok(), peer };
+        let info = ConnectionInfo { address: stream.get_ref().0.get_ref().peer_addr().ok(), peer };
         Connection { stream: Stream::Tls(Box::new(stream)), info, trust, _counted: None, _place: None }
     }
 

@@ -45,7 +45,7 @@ pub use self::permission::only;
 pub use self::source::Source;
 
 use self::material::Material;
-use self::refusal::Complaints;
+use self::refusal::LogLimiter;
 
 /// Time for a handshake, the wait for its turn included.
 const HANDSHAKE: Duration = Duration::from_secs(5);
@@ -70,9 +70,9 @@ struct Shared {
     /// How often it was looked whether the files have changed.
     looks: AtomicU64,
     handshakes: Semaphore,
-    complaints: Complaints,
+    complaints: LogLimiter,
     /// The same for what is clear.
-    clear: Complaints,
+    clear: LogLimiter,
 }
 
 // === impl Tls ===
@@ -101,8 +101,8 @@ impl Tls {
             current: ArcSwap::from_pointee(material),
             looks: AtomicU64::new(0),
             handshakes: Semaphore::new(HANDSHAKES),
-            complaints: Complaints::every(COMPLAIN),
-            clear: Complaints::every(TELL_CLEAR),
+            complaints: LogLimiter::every(COMPLAIN),
+            clear: LogLimiter::every(TELL_CLEAR),
         };
         Ok(Tls(Some(Arc::new(shared))))
     }
@@ -124,6 +124,11 @@ impl Tls {
             ends.duration_since(SystemTime::UNIX_EPOCH).ok()
         });
         ends.map_or(0, |since| u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
+    }
+
+    /// Whether this process's own certificate is signed by the CA that stands first among those that it trusts.
+    pub fn is_of_first_ca(&self) -> bool {
+        self.0.as_ref().is_some_and(|shared| shared.current.load().is_of_first_ca)
     }
 
     /// The certificates that are in use: this process's own, then those of the CAs that it trusts.

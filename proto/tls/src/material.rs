@@ -10,7 +10,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, ParsedCertificate, VerifierBuilderError, WebPkiClientVerifier};
 use rustls::version::TLS13;
-use rustls::{CertificateError, ClientConfig, RootCertStore, ServerConfig};
+use rustls::{CertificateError, CipherSuite, ClientConfig, RootCertStore, ServerConfig};
 
 use crate::certificate::{Certificate, moment};
 use crate::files::{Contents, LoadError};
@@ -23,6 +23,8 @@ pub(crate) struct Material {
     pub(crate) own: Certificate,
     pub(crate) identity: Identity,
     pub(crate) authorities: Vec<Certificate>,
+    /// Whether the first of them has signed `own`.
+    pub(crate) is_of_first_ca: bool,
     roots: Arc<RootCertStore>,
     /// Connections to processes of the cluster.
     pub(crate) client: Arc<ClientConfig>,
@@ -37,7 +39,10 @@ pub(crate) struct Material {
 
 /// The one place that says who does the cryptography.
 pub(crate) fn provider() -> Arc<CryptoProvider> {
-    Arc::new(ring::default_provider())
+    let mut provider = ring::default_provider();
+    // Offered first, as browsers do: it has 10 rounds for 14, and the key exchange is no stronger.
+    provider.cipher_suites.sort_by_key(|suite| suite.suite() != CipherSuite::TLS13_AES_128_GCM_SHA256);
+    Arc::new(provider)
 }
 
 /// The CAs, as what certificates are held against.
@@ -62,6 +67,7 @@ impl Material {
             return Err(LoadError::WrongRole(identity, wanted));
         }
         let ders: Vec<CertificateDer<'static>> = chain.iter().map(|one| one.der().clone()).collect();
+        let first = roots(&authorities[..1]).map_err(LoadError::Unfit)?;
         let roots = Arc::new(roots(&authorities).map_err(LoadError::Unfit)?);
         // At a time at which it is valid: whether that is now is another question.
         let at = SystemTime::now().clamp(own.not_before, own.not_after.max(own.not_before));
@@ -98,6 +104,7 @@ impl Material {
             open: inside(verifier().allow_unauthenticated().build())?,
             grpc: outside(b"h2")?,
             http: outside(b"http/1.1")?,
+            is_of_first_ca: check_signed(&ders, &first, at).is_ok(),
             own,
             identity,
             authorities,

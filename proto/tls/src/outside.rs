@@ -12,7 +12,7 @@ use tower::service_fn;
 
 use crate::certificate::Certificate;
 use crate::connect::{address_of, dial, server_name};
-use crate::connection::Connection;
+use crate::connection::{Connection, buffered};
 use crate::identity::Role;
 use crate::{HANDSHAKE, chain, material, refusal};
 
@@ -54,7 +54,8 @@ impl CaFile {
             Protocol::Http => b"http/1.1".to_vec(),
         }];
         let socket = dial(address).await?;
-        let opened = timeout(HANDSHAKE, TlsConnector::from(Arc::new(config)).connect(server_name(address)?, socket));
+        let opened =
+            timeout(HANDSHAKE, TlsConnector::from(Arc::new(config)).connect(server_name(address)?, buffered(socket)));
         let held = opened.await?.and_then(|stream| {
             if let Some(role) = self.role {
                 refusal::is_one_of(&refusal::named(stream.get_ref().1.peer_certificates())?.identity, &[role])?;

@@ -16,7 +16,7 @@ use crate::identity::{Identity, Role};
 const REMEMBERED: usize = 256;
 
 /// What has been said lately.
-pub(crate) struct Complaints {
+pub(crate) struct LogLimiter {
     said: Mutex<HashMap<String, Instant>>,
     /// The same is said again after this time.
     again: Duration,
@@ -133,11 +133,11 @@ fn of_unix(time: UnixTime) -> String {
     moment(SystemTime::UNIX_EPOCH + Duration::from_secs(time.as_secs()))
 }
 
-// === impl Complaints ===
+// === impl LogLimiter ===
 
-impl Complaints {
-    pub(crate) fn every(again: Duration) -> Complaints {
-        Complaints { said: Mutex::default(), again }
+impl LogLimiter {
+    pub(crate) fn every(again: Duration) -> LogLimiter {
+        LogLimiter { said: Mutex::default(), again }
     }
 
     /// Logs this sentence, unless that was done a moment ago.

@@ -60,7 +60,8 @@ pub fn certify(process: Victim, data: &Path, ca: &Authority, days: u32) -> Resul
     Holder::of(process, host(process)).certify(data, ca, days)
 }
 
-fn replace(path: &Path, text: &str) -> Result<()> {
+/// Writes a file so that nobody reads half of it.
+pub fn replace(path: &Path, text: &str) -> Result<()> {
     let new = path.with_extension("new");
     fs::write(&new, text).and_then(|()| fs::rename(&new, path)).with_context(|| format!("write {}", path.display()))
 }

@@ -9,6 +9,7 @@ use dnc_core::verdict::Verdict;
 use dnc_proto::internal::join_service_client::JoinServiceClient;
 use dnc_proto::internal::meta_service_client::MetaServiceClient;
 use dnc_proto::internal::{HelloRequest, JoinRequest};
+use dnc_tests::cluster::secured::replace;
 use dnc_tests::cluster::{Cluster, Issuing, Size};
 use dnc_tests::process::Process;
 use dnc_tests::wait::until;
@@ -17,7 +18,7 @@ use dnc_tls::issue::{Authority, Request};
 use tonic::Code;
 use tonic::transport::Endpoint;
 
-use crate::tls::{NOTICE, check, days_left, load, says};
+use crate::tls::{Callers, NOTICE, check, days_left, in_use, load, says, shown};
 
 const SMALL: Size = Size { meta: 3, nodes: 3, routers: 1 };
 
@@ -108,5 +109,34 @@ async fn a_tls_certificate_is_renewed_by_itself_and_one_that_has_ended_is_replac
     fs::remove_file(cluster.routers[0].data.join("certificate.pem"))?;
     cluster.routers[0].run()?;
     says(&cluster.routers[0], "this is no join token of a router").await?;
+    cluster.passed()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_clusters_own_tls_ca_changes_under_load_without_a_restart_or_a_failed_check() -> Result<()> {
+    let folder = tempfile::tempdir()?;
+    let (mut places, next) = (Issuing::new(&folder.path().join("ca"))?, Issuing::new(&folder.path().join("next"))?);
+    let mut cluster = Cluster::start_in(SMALL, &mut places).await?;
+    let trusted = places.file("ca.pem");
+    let (old, new) = (fs::read_to_string(&trusted)?, fs::read_to_string(next.file("ca.pem"))?);
+    let callers = Callers::start(&cluster, &trusted).await?;
+
+    replace(&trusted, &format!("{old}{new}"))?;
+    for process in cluster.processes() {
+        says(process, "changed TLS files are in use").await?;
+    }
+    fs::rename(next.file("ca.key"), places.file("ca.key"))?;
+    replace(&trusted, &format!("{new}{old}"))?;
+    for process in cluster.processes() {
+        says(process, "the certificate of this process is renewed").await?;
+    }
+    until(NOTICE, "certificates of the new CA everywhere", async || {
+        let is_new = |line: &str| line.starts_with("dnc_certificate_of_first_ca") && line.ends_with(" 1");
+        Ok(shown(&cluster).await?.iter().all(|metrics| metrics.lines().any(is_new)).then_some(()))
+    })
+    .await?;
+    replace(&trusted, &new)?;
+    in_use(&cluster, "ca", 1).await?;
+    callers.end_after_a_restart(&mut cluster).await?;
     cluster.passed()
 }

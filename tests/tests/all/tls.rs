@@ -12,22 +12,77 @@ use dnc_client::{CaFile, Client};
 use dnc_core::verdict::Verdict;
 use dnc_proto::internal::meta_service_client::MetaServiceClient;
 use dnc_proto::internal::node_service_client::NodeServiceClient;
-use dnc_proto::internal::{GetCatalogRequest, ReplaceVoterRequest};
+use dnc_proto::internal::{ChangeGroupRequest, GetCatalogRequest, ReplaceVoterRequest};
 use dnc_proto::v1;
 use dnc_tests::binary::dnc;
 use dnc_tests::cluster::secured::{self, authority, certify, trust};
 use dnc_tests::cluster::{Cluster, Secured, Size};
 use dnc_tests::grpc::{replacing, verdict};
-use dnc_tests::numbers;
 use dnc_tests::process::Process;
 use dnc_tests::wait::until;
+use dnc_tests::{http, numbers};
 use dnc_tls::{Role, Tls};
+use tokio::task::JoinHandle;
 use tonic::Code;
 use tonic::transport::Endpoint;
 
 /// Time for what processes notice by themselves.
 pub const NOTICE: Duration = Duration::from_secs(30);
 const SMALL: Size = Size { meta: 3, nodes: 3, routers: 1 };
+
+/// Callers over gRPC and REST who ask without a pause, and of whose checks none may fail.
+pub struct Callers {
+    stop: Arc<AtomicBool>,
+    rounds: Arc<AtomicUsize>,
+    tasks: Vec<JoinHandle<Result<()>>>,
+}
+
+impl Callers {
+    pub async fn start(cluster: &Cluster, ca: &Path) -> Result<Callers> {
+        let (ca, urls, rest) = (ca.to_owned(), cluster.secured_urls(), cluster.routers[0].http);
+        let (listed, clear) = load(cluster, &Client::trusting(&urls, Some(&CaFile::new(&ca)))?).await?;
+        let (stop, rounds) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
+        let caller = |_| {
+            let (stop, rounds, listed, clear) = (stop.clone(), rounds.clone(), listed.clone(), clear.clone());
+            let (ca, urls) = (ca.clone(), urls.clone());
+            tokio::spawn(async move {
+                while !stop.load(Ordering::Relaxed) {
+                    // Each round on a connection of its own, so that what counts from the next one on counts here.
+                    let client = Client::trusting(&urls, Some(&CaFile::new(&ca)))?;
+                    for _ in 0..20 {
+                        ensure!(check(&client, &listed).await? == Verdict::Listed, "a listed number");
+                        ensure!(check(&client, &clear).await? == Verdict::Clear, "a clear number");
+                    }
+                    let answer = http::get_secured(rest, &ca, &format!("/api/v1/dnc/check/{clear}")).await?;
+                    ensure!(answer.json()?["may_call"] == true, "{answer:?}");
+                    rounds.fetch_add(1, Ordering::Relaxed);
+                }
+                Ok(())
+            })
+        };
+        let tasks = (0..4).map(caller).collect();
+        Ok(Callers { stop, rounds, tasks })
+    }
+
+    /// A node that starts has nothing but connections that are held against the CAs of now.
+    pub async fn end_after_a_restart(self, cluster: &mut Cluster) -> Result<()> {
+        cluster.nodes[0].terminate(NOTICE).await?;
+        cluster.nodes[0].run()?;
+        cluster.nodes[0].wait_ready(NOTICE * 2).await?;
+        let enough = self.rounds.load(Ordering::Relaxed) + self.tasks.len();
+        until(NOTICE, "more checks", async || {
+            // One that has failed says why below.
+            Ok((self.rounds.load(Ordering::Relaxed) > enough || self.tasks.iter().any(JoinHandle::is_finished))
+                .then_some(()))
+        })
+        .await?;
+        self.stop.store(true, Ordering::Relaxed);
+        for done in self.tasks {
+            done.await?.context("no check may fail")?;
+        }
+        Ok(())
+    }
+}
 
 async fn start() -> Result<(Cluster, Secured)> {
     let mut places = Secured::new()?;
@@ -91,26 +146,7 @@ async fn a_tls_cluster_imports_checks_and_takes_opt_outs_and_speaks_with_nobody_
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_tls_certificates_and_the_ca_change_under_load_without_a_failed_check() -> Result<()> {
     let (mut cluster, Secured(old)) = start().await?;
-    let (listed, clear) = load(&cluster, &client(&cluster)?).await?;
-
-    let (stop, checks) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
-    let load = (0..2).map(|_| {
-        let (urls, ca) = (cluster.secured_urls(), CaFile::new(cluster.ca()));
-        let (stop, checks, listed, clear) = (stop.clone(), checks.clone(), listed.clone(), clear.clone());
-        tokio::spawn(async move {
-            while !stop.load(Ordering::Relaxed) {
-                // Each round on a connection of its own, so that what counts from the next one on counts here.
-                let client = Client::trusting(&urls, Some(&ca))?;
-                for _ in 0..20 {
-                    ensure!(check(&client, &listed).await? == Verdict::Listed, "a listed number");
-                    ensure!(check(&client, &clear).await? == Verdict::Clear, "a clear number");
-                    checks.fetch_add(2, Ordering::Relaxed);
-                }
-            }
-            anyhow::Ok(())
-        })
-    });
-    let load: Vec<_> = load.collect();
+    let callers = Callers::start(&cluster, &cluster.ca()).await?;
 
     // First all trust both CAs, then all have certificates of the new one, and then nobody trusts the old one any more.
     let new = authority(60)?;
@@ -131,21 +167,7 @@ async fn all_tls_certificates_and_the_ca_change_under_load_without_a_failed_chec
     }
     in_use(&cluster, "ca", 1).await?;
 
-    // Whoever starts now has nothing but connections that are held against the new CA.
-    let before = checks.load(Ordering::Relaxed);
-    cluster.nodes[0].terminate(NOTICE).await?;
-    cluster.nodes[0].run()?;
-    cluster.nodes[0].wait_ready(NOTICE * 2).await?;
-    until(NOTICE, "more checks", async || {
-        // One that has failed says why below.
-        let enough = checks.load(Ordering::Relaxed) > before + 100 || load.iter().any(|task| task.is_finished());
-        Ok(enough.then_some(()))
-    })
-    .await?;
-    stop.store(true, Ordering::Relaxed);
-    for done in load {
-        done.await?.context("no check may fail")?;
-    }
+    callers.end_after_a_restart(&mut cluster).await?;
     cluster.passed()
 }
 
@@ -168,7 +190,7 @@ pub fn days_left(metrics: &str, kind: &str) -> Vec<u64> {
 }
 
 /// Waits until each process uses so many certificates of a kind.
-async fn in_use(cluster: &Cluster, kind: &str, count: usize) -> Result<()> {
+pub async fn in_use(cluster: &Cluster, kind: &str, count: usize) -> Result<()> {
     until(NOTICE, &format!("{count} {kind} in use everywhere"), async || {
         Ok(shown(cluster).await?.iter().all(|text| days_left(text, kind).len() == count).then_some(()))
     })
@@ -194,7 +216,13 @@ async fn with_a_tls_certificate_of_a_node_one_is_no_other_node_and_no_router() -
     let refused = meta.replace_voter(change).await.err().context("nodes decide nothing")?;
     ensure!(refused.code() == Code::PermissionDenied, "{refused}");
 
-    // It starts no router, and no node that says it is reached where another one is.
+    // Nor does a router change who belongs to a shard.
+    let router = with_files_of(&cluster.routers[0].data).await?;
+    let mut node = NodeServiceClient::new(router.channel(&endpoint(cluster.nodes[1].grpc)?, Role::Node));
+    let refused = node.change_group(ChangeGroupRequest::default()).await.err().context("voters alone do")?;
+    ensure!(refused.code() == Code::PermissionDenied, "{refused}");
+
+    // A node's starts no router, and no node that says it is reached where another one is.
     let data = cluster.nodes[0].data.clone();
     let files = secured::files(&data);
     let flags = ["--tls-cert", "--tls-key", "--tls-ca"].into_iter().zip([&files.cert, &files.key, &files.ca]);

@@ -1,7 +1,7 @@
 //! A certificate of the cluster's own CA: it ends soon, and is replaced by itself long before.
 
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context, Result};
 use dnc_meta::Issuer;
@@ -13,9 +13,9 @@ use tracing::{info, warn};
 use super::join::Member;
 
 /// How often it is looked whether it is time. By the clock: a machine can sleep for days.
-const LOOK: Duration = Duration::from_secs(10);
-/// After a renewal that failed it is tried again after this time, then after twice as long, and so on up to the longest.
-const PAUSE: Duration = Duration::from_secs(60);
+const LOOK: Duration = Duration::from_secs(2);
+/// After a renewal that failed, or was by another CA than the first, it is tried again after this time, then after twice as long, and so on up to the longest.
+const PAUSE: Duration = Duration::from_secs(10);
 const LONGEST_PAUSE: Duration = Duration::from_secs(3_600);
 /// The part of its life after which a certificate is replaced: two thirds, and not the same for all that were made at a time.
 const SHARE: std::ops::Range<f64> = 0.62..0.70;
@@ -64,18 +64,31 @@ impl Issued {
         Ok(Issued { tls, source, by })
     }
 
-    /// Replaces it whenever two thirds of its life are over, for ever.
+    /// Replaces it whenever two thirds of its life are over, or another CA stands first in `tls.ca`, for ever.
     pub async fn keep_renewed(self) {
         metrics::describe_gauge!(
             "dnc_certificate_renewal_failing",
             "1 while the certificate of this process should be renewed and is not, else 0"
         );
         let failing = metrics::gauge!("dnc_certificate_renewal_failing");
+        metrics::describe_gauge!(
+            "dnc_certificate_of_first_ca",
+            "1 if the first CA in tls.ca has signed the certificate that was issued to this process, else 0"
+        );
+        let of_first_ca = metrics::gauge!("dnc_certificate_of_first_ca");
         failing.set(0.0);
-        let (mut share, mut pause) = (rand::random_range(SHARE), PAUSE);
+        let (mut share, mut pause, mut next_try) = (rand::random_range(SHARE), PAUSE, Instant::now());
         loop {
             sleep(LOOK).await;
-            if !self.tls.certificates().0.is_some_and(|own| is_due(&own, share, SystemTime::now())) {
+            let is_old = self.tls.certificates().0.is_some_and(|own| is_due(&own, share, SystemTime::now()));
+            let is_of_first_ca = self.tls.is_of_first_ca();
+            of_first_ca.set(u8::from(is_of_first_ca));
+            if is_of_first_ca && !is_old {
+                failing.set(0.0);
+                pause = PAUSE;
+                continue;
+            }
+            if Instant::now() < next_try {
                 continue;
             }
             match self.by.next(&self.tls).await {
@@ -83,15 +96,15 @@ impl Issued {
                     self.source.replace(pem);
                     failing.set(0.0);
                     info!("the certificate of this process is renewed");
-                    (share, pause) = (rand::random_range(SHARE), PAUSE);
+                    share = rand::random_range(SHARE);
                 }
                 Err(why) => {
                     failing.set(1.0);
                     warn!("the certificate of this process is not renewed yet: {why:#}");
-                    sleep(pause).await;
-                    pause = (pause * 2).min(LONGEST_PAUSE);
                 }
             }
+            next_try = Instant::now() + pause;
+            pause = (pause * 2).min(LONGEST_PAUSE);
         }
     }
 }
