@@ -168,6 +168,10 @@ fn a_data_folder_of_somebody_else_is_refused_in_those_words_and_left_as_it_is() 
     }
 }
 
+/// The `dnc.owner` of a node that has joined a cluster.
+const JOINED: &str =
+    r#"{"format":1,"release":"0.2.0","role":"node","id":6,"cluster":"00000000000000000000000000000007"}"#;
+
 #[test]
 fn a_server_that_others_reach_starts_with_tls_or_when_it_is_told_that_this_is_meant() {
     let folder = tempfile::tempdir().unwrap();
@@ -199,10 +203,23 @@ fn a_server_that_others_reach_starts_with_tls_or_when_it_is_told_that_this_is_me
     assert!(logged(&[&router[..], &["--insecure"]].concat(), &[], "whoever reaches").contains("WARN"));
 
     // It belongs to a cluster that ran like this before.
-    let mark = r#"{"format":1,"release":"0.2.0","role":"node","id":6,"cluster":"00000000000000000000000000000007"}"#;
-    std::fs::write(Path::new(data).join("dnc.owner"), mark).unwrap();
+    std::fs::write(Path::new(data).join("dnc.owner"), JOINED).unwrap();
     let goes_on = logged(&node, &[], "whoever reaches 0.0.0.0:");
     assert!(goes_on.contains("WARN") && goes_on.contains("ran like this before"), "{goes_on}");
+}
+
+#[test]
+fn a_node_that_began_on_loopback_is_not_opened_by_another_address_alone() {
+    let folder = tempfile::tempdir().unwrap();
+    let node = |listen| {
+        let ports =
+            ["--listen", listen, "--raft-listen=127.0.0.1:0", "--http-listen=127.0.0.1:0", "--advertise=127.0.0.1:1"];
+        [["node", "--meta", "127.0.0.1:1", "--data-dir", folder.path().to_str().unwrap()], ports].concat()
+    };
+    logged(&node("127.0.0.1:0"), &[], "node starts");
+    std::fs::write(folder.path().join("dnc.owner"), JOINED).unwrap();
+    assert!(refused(&node("0.0.0.0:0"), &[]).contains("--insecure"));
+    assert!(logged(&node("0.0.0.0:0"), &[("DNC_INSECURE", "true")], "whoever reaches").contains("`insecure` is set"));
 }
 
 #[test]

@@ -8,7 +8,7 @@ use std::io::{self, ErrorKind, Write};
 use std::path::Path;
 
 use dnc_core::codec::{self, Stored};
-use dnc_meta::owner::NODE_CARD as CARD;
+use dnc_meta::owner::{NODE_CARD as CARD, PROTECTED};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -109,9 +109,9 @@ impl Card {
     }
 }
 
-/// What is no part of a node's data: who holds the folder, the card, the certificate, what a file system keeps for itself.
+/// What is no part of a node's data: who holds the folder, the card, how it is secured, what a file system keeps for itself.
 fn stays(name: &str) -> bool {
-    matches!(name, CARD | NEW | CERTIFICATE | "dnc.lock" | "lost+found")
+    matches!(name, CARD | NEW | CERTIFICATE | PROTECTED | "dnc.lock" | "lost+found")
 }
 
 fn parse(bytes: &[u8]) -> Option<Card> {

@@ -58,8 +58,10 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
     let grpc = listen::bind(Setting("grpc_listen"), &flags.grpc_listen)?;
     let http = listen::bind(Setting("http_listen"), &flags.http_listen)?;
     let ports = [(Setting("grpc_listen"), &grpc), (Setting("http_listen"), &http)];
-    let goes_on = async { has_data };
+    let history = exposure::History::of(&flags.data_dir, has_data);
+    let goes_on = async { history.may_have_run_open() };
     let exposed = exposure::check(&ports, &["TLS", "authentication"], flags.insecure, goes_on).await?;
+    history.note(exposed.is_some(), false)?;
     let telemetry = telemetry::start(telemetry::Options {
         format: flags.log_format,
         filter: telemetry::DEV,

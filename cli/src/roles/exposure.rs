@@ -1,12 +1,22 @@
 //! No process is open to a network by accident: where more than this machine reaches it, it starts with TLS, and a router also with
 //! authentication, or because it is told to do without.
 
+use std::fs::File;
+use std::io::ErrorKind;
 use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
 
-use anyhow::{Result, bail};
+use anyhow::{Context, Result, bail};
+use dnc_meta::owner::PROTECTED;
 
 use crate::config::Setting;
 use crate::listen::Bound;
+
+/// What a data folder tells of how its process ran.
+pub struct History {
+    mark: PathBuf,
+    has_data: bool,
+}
 
 /// Refuses to start a process that lacks some protection at ports that others reach, unless it is told to, by `insecure`, or `goes_on`: it
 /// belongs to a cluster that ran like this before there was this rule, which an upgrade must not end. If it may start all the same, gives
@@ -49,6 +59,34 @@ async fn judge(
     )
 }
 
+// === impl History ===
+
+impl History {
+    /// That of a folder which this process holds.
+    pub fn of(folder: &Path, has_data: bool) -> History {
+        History { mark: folder.join(PROTECTED), has_data }
+    }
+
+    /// Whether the process may have been open to others, as all of release 0.1 could be.
+    pub fn may_have_run_open(&self) -> bool {
+        self.has_data && !self.mark.exists()
+    }
+
+    /// Marks a folder that begins closed, or is secured: a lost or changed setting must not open it later. An older one on loopback
+    /// gets no mark, since its routers may be open.
+    pub fn note(&self, is_open: bool, requires_tls: bool) -> Result<()> {
+        let is_protected = requires_tls || !(self.has_data || is_open);
+        if !is_protected || self.mark.exists() {
+            return Ok(());
+        }
+        match File::create(&self.mark) {
+            // A server starts on a full disk.
+            Err(error) if error.kind() == ErrorKind::StorageFull => Ok(()),
+            made => made.map(drop).with_context(|| format!("write {}", self.mark.display())),
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -77,5 +115,21 @@ mod tests {
             assert_eq!(judged(loopback, &["TLS"], false, false).await.unwrap(), None);
         }
         assert_eq!(judged("[::]:7400", &[], false, false).await.unwrap(), None);
+    }
+
+    #[test]
+    fn a_folder_that_began_closed_or_was_secured_does_not_count_as_open_later() {
+        for (what, has_data, is_open, requires_tls, later) in [
+            ("new on loopback", false, false, false, false),
+            ("new and secured", false, false, true, false),
+            ("new and open", false, true, false, true),
+            ("upgraded on loopback", true, false, false, true),
+            ("upgraded and open", true, true, false, true),
+            ("upgraded and secured", true, false, true, false),
+        ] {
+            let folder = tempfile::tempdir().unwrap();
+            History::of(folder.path(), has_data).note(is_open, requires_tls).unwrap();
+            assert_eq!(History::of(folder.path(), true).may_have_run_open(), later, "{what}");
+        }
     }
 }

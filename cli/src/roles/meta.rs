@@ -10,6 +10,7 @@ use dnc_meta::owner::{self, Owner};
 use serde::Serialize;
 use tracing::{info, warn};
 
+use super::exposure::History;
 use super::{Common, Process, Sockets, machine_name, require, takes_no_writes, tls};
 use crate::config::{self, Setting};
 use crate::folder::Folder;
@@ -70,9 +71,9 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
     let found = owner::admit(&options.data_dir, Owner::Voter(options.id), &voters, &tls).await?;
     let _folder = Folder::hold(&options.data_dir)?;
     let sockets = process.bind()?;
-    let goes_on = async { found.is_some() || owner::is_open(&voters).await };
-    let exposed = process.check_exposure(&sockets, &identity, goes_on).await?;
-    options.is_open = identity.takes_clear() && (process.insecure || found.is_some() || exposed.is_some());
+    let history = History::of(&options.data_dir, found.is_some());
+    let exposed = process.check_exposure(&sockets, &identity, &history, &voters).await?;
+    options.is_open = identity.takes_clear() && (process.insecure || history.may_have_run_open() || exposed.is_some());
     let Sockets { service, raft, http } = sockets;
     let started = process.start("meta", "dnc-meta", &options.data_dir, format!("meta-{}", options.id))?;
     if let Some(exposed) = exposed {

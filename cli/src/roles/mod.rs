@@ -143,11 +143,15 @@ impl Process {
         &self,
         sockets: &Sockets,
         identity: &tls::Identity,
-        goes_on: impl Future<Output = bool>,
+        history: &exposure::History,
+        voters: &[String],
     ) -> Result<Option<String>> {
         let ports = [(Setting("listen"), &sockets.service), (Setting("raft_listen"), &sockets.raft)];
         let lacks: &[&str] = if identity.is_secured() { &[] } else { &["TLS"] };
-        exposure::check(&ports, lacks, self.insecure, goes_on).await
+        let goes_on = async { history.may_have_run_open() || dnc_meta::owner::is_open(voters).await };
+        let exposed = exposure::check(&ports, lacks, self.insecure, goes_on).await?;
+        history.note(self.insecure || exposed.is_some(), !identity.takes_clear())?;
+        Ok(exposed)
     }
 
     /// Binds the sockets: before anything runs, so that a taken port is said first.

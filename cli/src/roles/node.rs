@@ -11,6 +11,7 @@ use serde::Serialize;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
+use super::exposure::History;
 use super::{Common, Process, Sockets, require, takes_no_writes, tls};
 use crate::config::{self, Setting};
 use crate::folder::Folder;
@@ -67,8 +68,8 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
     };
     let _folder = Folder::hold(&options.data_dir)?;
     let sockets = process.bind()?;
-    let goes_on = async { found.is_some() || owner::is_open(&options.meta).await };
-    let exposed = process.check_exposure(&sockets, &identity, goes_on).await?;
+    let history = History::of(&options.data_dir, found.is_some());
+    let exposed = process.check_exposure(&sockets, &identity, &history, &options.meta).await?;
     let Sockets { service, raft, http } = sockets;
     advertise(&mut options.advertise, &service, Setting("advertise"))?;
     advertise(&mut options.advertise_raft, &raft, Setting("advertise_raft"))?;

@@ -24,6 +24,8 @@ use tokio::time::timeout;
 pub use self::mark::write;
 pub use self::unmarked::{NODE_CARD, NODE_IDENTITY, NodeIdentity};
 
+/// An empty file in the folder of a process that began closed to other machines, or has required TLS.
+pub const PROTECTED: &str = "dnc.protected";
 /// This release.
 const RELEASE: &str = env!("CARGO_PKG_VERSION");
 /// What to do about most of them.

@@ -33,7 +33,7 @@ pub fn check(change: &Change, catalog: &Catalog, peer: &Peer) -> Result<(), Stat
             speaks_for(peer, catalog, *incarnation)
         }
         Change::Recover { .. } if !RECOVER.contains(&peer.identity.role) => Err(Status::permission_denied(
-            "to recover shards can lose what was acknowledged, so it needs an operator's certificate: see docs/security.md",
+            "to recover shards can lose what was acknowledged, so it needs an operator's certificate: see docs/security/certificates.md",
         )),
         _ => dnc_tls::only(&DECIDE, Some(peer)),
     }
