@@ -34,6 +34,6 @@ pub use dnc_read::cluster::{Cluster, SharedCluster};
 pub use dnc_read::decide::{ChangeError, confirm, propose};
 pub use dnc_read::route;
 
-pub use self::authentication::{Mode as AuthenticationMode, read_key as read_api_key};
+pub use self::authentication::{Mode as AuthenticationMode, TenantLimit, read_key as read_api_key};
 pub use self::options::{BadOptions, Options};
 pub use self::run::{Error, Listeners, run};

@@ -12,8 +12,8 @@ use dnc_lists::import::ImportOptions;
 use dnc_lists::schedule::BadSchedule;
 use dnc_lists::sync::SyncOptions;
 
-use crate::authentication::Mode;
 use crate::authentication::jwt::JwtOptions;
+use crate::authentication::{Mode, TenantLimit};
 
 /// Numbers of one stream that are being checked at once.
 pub const STREAM_WINDOW: usize = 256;
@@ -51,7 +51,7 @@ pub struct Options {
     /// How long the head of an HTTP request may take to arrive, and a connection may be idle before it, milliseconds. Longer than
     /// proxies keep idle connections: one that closes first loses no request.
     pub header_read_ms: u64,
-    /// How old a gRPC connection gets, seconds: then its caller opens another one, by which new routers get their share of calls. What
+    /// How old a connection gets, seconds: then its caller opens another one, by which new routers get their share of calls. What
     /// is under way on it is answered.
     pub max_connection_age_s: u64,
     /// Sites whose pages may use the REST API in a browser, such as `https://crm.example`. Pages of others change nothing and read
@@ -66,6 +66,8 @@ pub struct Options {
     pub authentication: Mode,
     /// File with an API key that is an admin's of the whole cluster, whatever keys the catalog holds: the first one. Optional.
     pub admin_key_file: PathBuf,
+    /// How fast the keys and tokens of tenants may check here.
+    pub tenant_limits: Vec<TenantLimit>,
     /// Tokens of a company's own login service, which are taken besides API keys.
     pub jwt: JwtOptions,
     /// Limits on imports.
@@ -178,6 +180,7 @@ impl Default for Options {
             secret_key_file: PathBuf::new(),
             authentication: Mode::Off,
             admin_key_file: PathBuf::new(),
+            tenant_limits: Vec::new(),
             jwt: JwtOptions::default(),
             import: ImportOptions::default(),
             sync: SyncOptions::default(),
@@ -255,7 +258,7 @@ impl Options {
         Duration::from_millis(self.header_read_ms)
     }
 
-    /// How old a gRPC connection gets.
+    /// How old a connection gets.
     pub fn max_connection_age(&self) -> Duration {
         Duration::from_secs(self.max_connection_age_s)
     }

@@ -131,7 +131,7 @@ async fn run_on(
     };
     let seeds = options.nodes.clone();
     let known_at = (options.meta.clone(), options.nodes.clone());
-    let head = options.header_read();
+    let (head, age) = (options.header_read(), options.max_connection_age());
     let state = State::new(cluster.clone(), Arc::new(options), serving.clone());
     let state = state.with_secrets(secrets).open_to(admin_key, tokens);
     let address = grpc_listener.local_addr().map_or_else(|_| "unnamed".into(), |address| address.to_string());
@@ -158,7 +158,7 @@ async fn run_on(
 
     servers.spawn(serve_grpc(grpc_listener, tls.clone(), services, state.clone(), serving.clone()));
     let app = rest::router(state.clone(), metrics);
-    servers.spawn(serve_http(http_listener, tls, app, state.admission.clone(), head, serving.clone()));
+    servers.spawn(serve_http(http_listener, tls, app, state.admission.clone(), head, age, serving.clone()));
 
     let failed = tokio::select! {
         () = stop.cancelled() => None,

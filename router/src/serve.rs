@@ -4,9 +4,11 @@ use std::io;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use axum::Extension;
+use axum::http::{HeaderValue, header};
+use axum::response::Response;
 use dnc_meta_client::CoalescedWrites;
 use dnc_shortcut::call::Method;
 use dnc_shortcut::{Judge, Shortcut};
@@ -20,6 +22,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tower::Layer;
+use tower::util::MapResponse;
 
 use crate::admission::{Admission, Admit, Permit};
 use crate::api::grpc::{Services, ShortcutHandler};
@@ -98,16 +101,26 @@ pub async fn serve_grpc(
 }
 
 /// Serves HTTP until `stop`; then ends what is under way. A request's head must be there within `head`.
+///
+/// A connection past its `age` is closed by its next answer: HTTP/1 has no other way to say so without losing a request.
 pub async fn serve_http(
     listener: TcpListener,
     tls: Tls,
     app: axum::Router,
     admission: Admission,
     head: Duration,
+    age: Duration,
     stop: CancellationToken,
 ) -> Result<(), Error> {
     let converse = |connection: Connection| {
+        let old = Instant::now() + jittered(age);
         let app = Extension(connection.peer()).layer(app.clone());
+        let app = MapResponse::new(app, move |mut response: Response| {
+            if Instant::now() >= old {
+                response.headers_mut().entry(header::CONNECTION).or_insert(HeaderValue::from_static("close"));
+            }
+            response
+        });
         http1::Builder::new()
             .timer(TokioTimer::new())
             .header_read_timeout(head)
@@ -115,7 +128,6 @@ pub async fn serve_http(
             .with_upgrades()
     };
     let door = Door { listener, tls, port: Port::Http };
-    // HTTP/1 has no word for "open another one": what a caller sends just then would be lost.
     serve_all(door, admission, converse, |served| served.graceful_shutdown(), None, stop).await;
     Ok(())
 }
@@ -140,9 +152,7 @@ async fn serve_all<F>(
             Some(_) = connections.join_next(), if !connections.is_empty() => {}
             Some(begun) = beginning.join_next(), if !beginning.is_empty() => {
                 if let Ok(Some(connection)) = begun {
-                    // Those that came together do not leave together.
-                    let age = age.map(|age| age.mul_f64(rand::random_range(0.8..=1.0)));
-                    connections.spawn(finish(converse(connection), end, age, stop.clone()));
+                    connections.spawn(finish(converse(connection), end, age.map(jittered), stop.clone()));
                 }
             }
             (socket, permit) = accept(&door.listener, &admission) => {
@@ -155,6 +165,11 @@ async fn serve_all<F>(
     }
     drop((door, beginning));
     while connections.join_next().await.is_some() {}
+}
+
+/// Those that came together do not leave together.
+fn jittered(age: Duration) -> Duration {
+    age.mul_f64(rand::random_range(0.8..=1.0))
 }
 
 /// Serves one connection until its caller leaves, or until `stop` or its `age` comes and what is under way is answered.
@@ -261,14 +276,17 @@ mod tests {
     /// Long enough for anything on loopback, however busy the machine is.
     const LONG: Duration = Duration::from_secs(10);
 
-    async fn serve(head: Duration) -> (SocketAddr, CancellationToken, tokio::task::JoinHandle<Result<(), Error>>) {
+    async fn serve(
+        head: Duration,
+        age: Duration,
+    ) -> (SocketAddr, CancellationToken, tokio::task::JoinHandle<Result<(), Error>>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let address = listener.local_addr().expect("bound");
         let options = Options { max_connections: 1, ..Options::default() };
         let admission = Admission::new(&options, Fake::founded().into());
         let app = axum::Router::new().route("/", get(async || "well"));
         let stop = CancellationToken::new();
-        let served = tokio::spawn(serve_http(listener, Tls::clear(), app, admission, head, stop.clone()));
+        let served = tokio::spawn(serve_http(listener, Tls::clear(), app, admission, head, age, stop.clone()));
         (address, stop, served)
     }
 
@@ -282,7 +300,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_caller_that_does_not_say_what_it_wants_is_not_waited_for() {
-        let (address, _stop, _served) = serve(Duration::from_millis(50)).await;
+        let (address, _stop, _served) = serve(Duration::from_millis(50), LONG).await;
         let mut slow = TcpStream::connect(address).await.expect("connects");
         slow.write_all(b"GET / HTTP/1.1\r\nhost:").await.expect("sent");
         assert!(!heard(&mut slow).await.contains("well"));
@@ -290,7 +308,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_connection_beyond_the_bound_is_closed_and_one_that_ends_makes_room() {
-        let (address, stop, served) = serve(LONG).await;
+        let (address, stop, served) = serve(LONG, LONG).await;
         let ask = b"GET / HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n";
         let mut first = TcpStream::connect(address).await.expect("connects");
         first.write_all(&ask[..10]).await.expect("sent");
@@ -300,5 +318,14 @@ mod tests {
         assert!(heard(&mut first).await.ends_with("well"));
         stop.cancel();
         timeout(LONG, served).await.expect("ends in time").expect("no panic").expect("no error");
+    }
+
+    #[tokio::test]
+    async fn an_old_connection_gets_its_answer_and_is_told_that_it_ends() {
+        let (address, _stop, _served) = serve(2 * LONG, Duration::ZERO).await;
+        let mut socket = TcpStream::connect(address).await.expect("connects");
+        socket.write_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n").await.expect("sent");
+        let answer = heard(&mut socket).await;
+        assert!(answer.contains("connection: close") && answer.ends_with("well"), "{answer}");
     }
 }

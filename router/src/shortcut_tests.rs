@@ -223,6 +223,10 @@ async fn a_hundred_calls_that_were_given_up_while_nothing_went_through_end_no_ot
 async fn a_caller_that_sends_fast_and_reads_late_is_held_up_and_not_cut_off() {
     /// More than the general server takes in frames of their own, and less than a caller may send before it is told to go on.
     const UNREAD: usize = 50_000;
+    /// More than all windows and buffers on the way hold.
+    const ALL: usize = 200_000;
+    /// A caller that has sent nothing for so long is held up.
+    const STALL: std::time::Duration = std::time::Duration::from_millis(500);
     let (mut client, _stop) = connect(&cluster(), None).await;
     let (sent, mut seen) = watch::channel(0);
     let requests = futures::stream::unfold(0, move |at| {
@@ -231,13 +235,16 @@ async fn a_caller_that_sends_fast_and_reads_late_is_held_up_and_not_cut_off() {
             // So that each message is sent by itself.
             tokio::task::yield_now().await;
             let request = v1::CheckRequest { phone_number: phone_number(at % NUMBERS), ..v1::CheckRequest::default() };
-            (at < UNREAD + NUMBERS).then_some((request, at + 1))
+            (at < ALL).then_some((request, at + 1))
         }
     });
     let answers = client.check_stream(requests).await.expect("opens").into_inner();
     seen.wait_for(|sent| *sent >= UNREAD).await.expect("it goes on sending");
+    while let Ok(changed) = tokio::time::timeout(STALL, seen.changed()).await {
+        changed.expect("all was taken, and nothing read");
+    }
     // Others on the same connection do not wait for it.
     client.check(ask(0)).await.expect("an answer");
     let verdicts: Vec<_> = answers.map(|answer| answer.expect("an answer").verdict()).collect().await;
-    assert_eq!(verdicts, (0..UNREAD + NUMBERS).map(|at| expected(at % NUMBERS)).collect::<Vec<_>>());
+    assert_eq!(verdicts, (0..ALL).map(|at| expected(at % NUMBERS)).collect::<Vec<_>>());
 }

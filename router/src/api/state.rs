@@ -85,7 +85,7 @@ impl State {
             tenants: Tenants::new(cluster.clone()),
             keys: ApiKeys::new(cluster.clone()),
             rules: Rules::new(cluster.clone()),
-            authentication: Authentication::new(options.authentication, None, None, cluster.clone()),
+            authentication: Authentication::new(&options, None, None, cluster.clone()),
             operators: Operators::new(cluster.clone()),
             backups: Backups::new(cluster.clone(), lists, options.backup.clone(), stop.clone()),
             counting,
@@ -107,7 +107,7 @@ impl State {
 
     /// The same rooms, for whoever has this key or one of these tokens, too.
     pub fn open_to(self, key: Option<ApiKey>, tokens: Option<Tokens>) -> Self {
-        let authentication = Authentication::new(self.options.authentication, key, tokens, self.cluster.clone());
+        let authentication = Authentication::new(&self.options, key, tokens, self.cluster.clone());
         Self { authentication, ..self }
     }
 

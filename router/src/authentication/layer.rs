@@ -86,7 +86,7 @@ where
         let key = headers.get(header::AUTHORIZATION).map(|value| bearer(value.as_bytes()));
         let tenant = headers.get(TENANT_KEY).map(|name| name.as_bytes());
         let is_check = doors::asks_shards(path);
-        match self.authentication.enter(&self.peer, doors::find("POST", path), key, tenant) {
+        match self.authentication.enter(&self.peer, ("POST", path), key, tenant) {
             Err(why) => Either::Left(ready(Ok(refused(why, request.headers().get(REQUEST_ID_KEY)))).boxed()),
             Ok(None) => Either::Right(self.services.call(request).map_ok(open)),
             Ok(Some(session)) => {

@@ -9,12 +9,12 @@ pub mod body;
 pub mod doors;
 pub mod jwt;
 mod layer;
+mod limits;
 mod notices;
 mod session;
 #[cfg(test)]
 mod tests;
 
-use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use axum::http::HeaderValue;
 use dnc_admin::keys::cluster_key;
-use dnc_core::access::{ApiKey, BadApiKey, Denied, KeyId, KeyRecord, Principal, Rate, is_same};
+use dnc_core::access::{ApiKey, BadApiKey, Denied, Principal, Rate, is_same};
 use dnc_meta_client::Known;
 use dnc_read::clock::now_ms;
 use dnc_read::cluster::SharedCluster;
@@ -34,9 +34,12 @@ use serde::{Deserialize, Serialize};
 use self::doors::Door;
 use self::jwt::{BadToken, Tokens};
 pub use self::layer::{Authenticate, bearer};
+use self::limits::Limits;
+pub use self::limits::TenantLimit;
 use self::notices::Notices;
 pub use self::session::Session;
 use self::session::{End, Seen};
+use crate::options::Options;
 use crate::telemetry;
 
 /// Most bytes of a key file that are read: much more than a key has.
@@ -68,8 +71,7 @@ struct Inner {
     /// Tokens, if they are taken.
     tokens: Option<Tokens>,
     cluster: SharedCluster,
-    /// Of keys that have a limit, whatever connections they call on.
-    rates: Mutex<HashMap<KeyId, Arc<Rate>>>,
+    limits: Limits,
     notices: Notices,
 }
 
@@ -116,8 +118,8 @@ pub enum Refused {
     /// The key is of another tenant than the one that is named.
     #[error("this API key calls for its own tenant, not for the one that is named")]
     OtherTenant,
-    /// Faster than the key may.
-    #[error("this API key has asked about as many numbers as it may each second")]
+    /// Faster than the key or its tenant may.
+    #[error("this API key, or its tenant, has asked about as many numbers as it may each second")]
     TooFast(Duration),
 }
 
@@ -153,9 +155,9 @@ pub fn spend_all(session: Option<&Session>, numbers: usize) {
 
 impl Authentication {
     /// Knows callers by the keys of this cluster, by one that is an admin's of all of it whatever the catalog says, and by tokens.
-    pub fn new(mode: Mode, admin: Option<ApiKey>, tokens: Option<Tokens>, cluster: SharedCluster) -> Self {
-        let (rates, notices) = (Mutex::default(), Notices::default());
-        Self { inner: Arc::new(Inner { mode, admin, tokens, cluster, rates, notices }) }
+    pub fn new(options: &Options, admin: Option<ApiKey>, tokens: Option<Tokens>, cluster: SharedCluster) -> Self {
+        let (mode, limits) = (options.authentication, Limits::new(options.tenant_limits.clone()));
+        Self { inner: Arc::new(Inner { mode, admin, tokens, cluster, limits, notices: Notices::default() }) }
     }
 
     /// Whether nobody is asked for a key.
@@ -167,12 +169,14 @@ impl Authentication {
     pub fn enter(
         &self,
         peer: &Peer,
-        door: Option<Door>,
+        (method, path): (&str, &str),
         key: Option<&[u8]>,
         tenant: Option<&[u8]>,
     ) -> Result<Option<Session>, Refused> {
-        let needed = match door {
-            _ if self.is_off() => return Ok(None),
+        if self.is_off() {
+            return Ok(None);
+        }
+        let needed = match doors::find(method, path) {
             Some(Door::Open) => return Ok(None),
             Some(Door::Guarded(access)) => Ok(access),
             None => Err(Refused::NoDoor),
@@ -180,7 +184,7 @@ impl Authentication {
         let entered = self.recognise(peer, key).and_then(|session| {
             session.seen.principal.check(needed?)?;
             session.check_tenant(tenant)?;
-            session.take_turn()?;
+            session.take_turn(doors::asks_shards(path))?;
             Ok(session)
         });
         match entered {
@@ -237,7 +241,7 @@ impl Authentication {
             return Err(Refused::Ended);
         }
         let end = End { expires_ms: record.expires_ms, signed_by: None };
-        Ok(self.session(known, record.principal(), end, self.rate(known, record)))
+        Ok(self.session(known, record.principal(), end, self.inner.limits.of_key(known, record)))
     }
 
     fn by_token(&self, known: &Known, tokens: &Tokens, token: &[u8]) -> Result<Session, Refused> {
@@ -260,6 +264,7 @@ impl Authentication {
         let tenant = principal.tenant.and_then(|id| known.view.tenant(id));
         let seen = Seen {
             tenant: tenant.map(|tenant| HeaderValue::from_str(&tenant.name).expect("names are plain")),
+            tenant_rate: principal.tenant.and_then(|id| self.inner.limits.of_tenant(known, id)),
             principal,
             revision: known.catalog.keys.revision,
             end,
@@ -268,15 +273,6 @@ impl Authentication {
             cluster: self.inner.cluster.clone(),
         };
         Session { seen: Arc::new(seen) }
-    }
-
-    /// How fast a key may ask, over all its connections.
-    fn rate(&self, known: &Known, record: &KeyRecord) -> Option<Arc<Rate>> {
-        let limit = record.numbers_per_s?;
-        let mut rates = self.inner.rates.lock();
-        // Never more than the catalog has keys.
-        rates.retain(|id, _| known.catalog.keys.all.contains_key(id));
-        Some(Arc::clone(rates.entry(record.id).or_insert_with(|| Arc::new(Rate::new(limit)))))
     }
 }
 

@@ -35,6 +35,8 @@ pub(super) struct Seen {
     pub revision: u64,
     pub end: End,
     pub rate: Option<Arc<Rate>>,
+    /// For checks alone: a dialer that uses it up must keep nobody from entering an opt-out, or from revoking its key.
+    pub tenant_rate: Option<Arc<Rate>>,
     pub is_enforced: bool,
     pub cluster: SharedCluster,
 }
@@ -71,26 +73,30 @@ impl Session {
     }
 
     /// Counts a call as one number; what asks about more counts the others by [`Session::spend`].
-    pub(super) fn take_turn(&self) -> Result<(), Refused> {
-        if let Some(rate) = &self.seen.rate {
-            let now = STARTED.elapsed();
-            let wait = rate.wait(now);
-            if !wait.is_zero() {
-                return Err(Refused::TooFast(wait));
-            }
-            rate.spend(1, now);
+    pub(super) fn take_turn(&self, is_check: bool) -> Result<(), Refused> {
+        let wait = self.wait(is_check);
+        if !wait.is_zero() {
+            return Err(Refused::TooFast(wait));
         }
+        self.rates(is_check).for_each(|rate| rate.spend(1, STARTED.elapsed()));
         Ok(())
     }
 
     /// Counts numbers that are asked about; how long to wait before the next ones, for whoever can.
     pub fn spend(&self, numbers: usize) -> Duration {
-        let Some(rate) = self.seen.rate.as_ref().filter(|_| self.seen.is_enforced) else {
+        if !self.seen.is_enforced {
             return Duration::ZERO;
-        };
-        let now = STARTED.elapsed();
-        rate.spend(numbers, now);
-        rate.wait(now)
+        }
+        self.rates(true).for_each(|rate| rate.spend(numbers, STARTED.elapsed()));
+        self.wait(true)
+    }
+
+    fn wait(&self, is_check: bool) -> Duration {
+        self.rates(is_check).map(|rate| rate.wait(STARTED.elapsed())).max().unwrap_or_default()
+    }
+
+    fn rates(&self, is_check: bool) -> impl Iterator<Item = &Arc<Rate>> {
+        self.seen.rate.iter().chain(self.seen.tenant_rate.as_ref().filter(|_| is_check))
     }
 
     /// Whether the key is still good by all that this router knows now. Whoever has asked shards before knows of every

@@ -26,7 +26,6 @@ use super::jwt::{PublicKeys, testing as jwt_testing};
 use super::*;
 use crate::api::rest;
 use crate::api::state::State;
-use crate::options::Options;
 use crate::testing;
 
 /// Calls that are made at a time.
@@ -351,11 +350,44 @@ async fn the_first_admins_key_is_good_without_the_catalog() {
     let file = tempfile::NamedTempFile::new().expect("a file");
     std::fs::write(file.path(), format!("{}\n", key.expose())).expect("written");
     let read = read_key(file.path()).expect("reads").expect("a key");
-    let authentication = Authentication::new(Mode::Required, Some(read), None, fake.shared());
-    let door = doors::find("GET", "/api/v1/cluster/nodes");
+    let authentication = Authentication::new(&options(Mode::Required), Some(read), None, fake.shared());
+    let door = ("GET", "/api/v1/cluster/nodes");
     let entered = authentication.enter(&Peer::default(), door, Some(key.expose().as_bytes()), Some(b"acme"));
     assert!(entered.is_ok_and(|session| session.is_some()));
     std::fs::write(file.path(), "hush-hush").expect("written");
     let why = read_key(file.path()).expect_err("no key").to_string();
     assert!(!why.contains("hush"), "{why}");
+}
+
+#[tokio::test]
+async fn keys_and_tokens_share_their_tenants_limit_which_holds_up_neither_opt_outs_nor_other_tenants() {
+    let fake = cluster();
+    let tenant_limits = ["*=1000000", "acme=1"].map(|text| text.to_owned().try_into().expect("a limit")).to_vec();
+    let options = Options { tenant_limits, ..options(Mode::Required) };
+    let authentication = Authentication::new(&options, None, Some(tokens(&[&SIGNER])), fake.shared());
+    let enter = |path, key: &str| authentication.enter(&Peer::default(), ("POST", path), Some(key.as_bytes()), None);
+    let (first, second) = (make(&fake, Role::Telephony, false, 0).await.0, make(&fake, Role::Admin, false, 0).await.0);
+    spend_all(enter(doors::CHECK, &first).expect("let in").as_ref(), 1_000);
+    for key in [first, second, token("telephony", Some("acme"), 3_600_000)] {
+        for check in [doors::CHECK, "/api/v1/dnc/check/bulk"] {
+            assert!(matches!(enter(check, &key), Err(Refused::TooFast(_))), "{check}");
+        }
+        assert!(enter("/api/v1/dnc/suppression", &key).is_ok());
+    }
+    let other = token("telephony", None, 3_600_000);
+    spend_all(enter(doors::CHECK, &other).expect("another tenant is let in").as_ref(), 1_000_000_000);
+    assert!(matches!(enter(doors::CHECK, &other), Err(Refused::TooFast(_))), "it has the limit of all others");
+}
+
+#[tokio::test]
+async fn a_stream_beyond_its_limit_is_held_up_and_answered() {
+    let fake = cluster();
+    let (key, _) = make(&fake, Role::Telephony, false, 100).await;
+    let (channel, _stop) = connect(&fake, Mode::Required).await;
+    let requests = with_key(futures::stream::repeat(ask("2015550101")).take(200), &key);
+    let began = std::time::Instant::now();
+    let answers = CheckServiceClient::new(channel).check_stream(requests).await.expect("opens").into_inner();
+    assert_eq!(answers.map(|answer| answer.expect("an answer")).count().await, 200);
+    // The first hundred are its burst.
+    assert!(began.elapsed() >= Duration::from_millis(900));
 }

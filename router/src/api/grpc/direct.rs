@@ -90,7 +90,7 @@ impl ShortcutHandler {
             return Ok(None);
         }
         let key = said.authorization.as_deref().map(bearer);
-        authentication.enter(&self.peer, doors::find("POST", doors::CHECK), key, said.tenant.as_deref())
+        authentication.enter(&self.peer, ("POST", doors::CHECK), key, said.tenant.as_deref())
     }
 }
 

@@ -21,8 +21,8 @@ pub async fn authenticate(Shared(state): Shared<State>, mut request: Request, ne
     let Some(route) = route.filter(|_| !state.authentication.is_off() && request.method() != Method::OPTIONS) else {
         return next.run(request).await;
     };
-    let door = doors::find(request.method().as_str(), route.as_str());
-    if door.is_none() {
+    let (method, path) = (request.method().as_str(), route.as_str());
+    if doors::find(method, path).is_none() {
         let mut response = Problem::method_not_allowed().into_response();
         let allowed = HeaderValue::from_str(&doors::methods(route.as_str())).expect("methods are plain");
         response.headers_mut().insert(header::ALLOW, allowed);
@@ -33,7 +33,7 @@ pub async fn authenticate(Shared(state): Shared<State>, mut request: Request, ne
     let key = headers.get(API_KEY).map(HeaderValue::as_bytes);
     let key = key.or_else(|| headers.get(header::AUTHORIZATION).map(|value| bearer(value.as_bytes())));
     let tenant = headers.get(TENANT_KEY).map(HeaderValue::as_bytes);
-    let session = match state.authentication.enter(&peer, door, key, tenant) {
+    let session = match state.authentication.enter(&peer, (method, path), key, tenant) {
         Ok(Some(session)) => session,
         Ok(None) => return next.run(request).await,
         Err(why) => return Problem::of(&why).into_response(),
