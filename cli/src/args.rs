@@ -50,6 +50,8 @@ pub enum Command {
     ///
     /// Exit code 0: done. 1: done in part; what was not is named. 2: not done.
     Exempt(crate::commands::exempt::ExemptArgs),
+    /// Open an export that was written with `--encrypt-with`. It needs no cluster.
+    Decrypt(crate::commands::encryption::Decrypt),
     /// Erase what was said of a person: names, notes, proofs of what has ended; tell what stays, and why.
     ///
     /// Names, notes, sources and proofs go, and cannot be brought back. To repeat it is safe.

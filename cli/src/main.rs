@@ -15,6 +15,7 @@ mod generate;
 mod health;
 mod listen;
 mod output;
+mod panics;
 mod recorder;
 mod roles;
 mod shutdown;
@@ -37,6 +38,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 fn main() -> ExitCode {
     #[cfg(feature = "planted-bugs")]
     tell_what_is_planted();
+    panics::mask_numbers();
     let args = Args::parse();
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build().context("start the runtime") {
         Ok(runtime) => runtime,
@@ -72,6 +74,7 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Tenant(asked) => commands::tenant::run(asked).await,
         Command::Key(asked) => commands::key::run(asked).await,
         Command::Exempt(asked) => commands::exempt::run(asked).await,
+        Command::Decrypt(asked) => asked.run(),
         Command::Erase(asked) => commands::erase::run(asked).await,
         Command::Sync(asked) => commands::sync::run(asked).await,
         Command::Cluster(asked) => commands::cluster::run(asked).await,

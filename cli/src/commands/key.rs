@@ -94,7 +94,7 @@ struct Shown {
     out: Option<PathBuf>,
 }
 
-/// What a key is for. docs/security.md has the table of what each may do.
+/// What a key is for. docs/security/callers.md has the table of what each may do.
 #[derive(Clone, Copy, ValueEnum)]
 enum Role {
     /// Everything.

@@ -7,6 +7,7 @@ pub mod backup;
 mod bar;
 pub mod check;
 pub mod cluster;
+pub mod encryption;
 pub mod erase;
 pub mod exempt;
 pub mod import;

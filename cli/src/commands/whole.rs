@@ -31,6 +31,13 @@ impl Whole {
         }
     }
 
+    /// Deletes what was written, as far as it can: the caller has an error of its own to tell.
+    pub fn discard(self) {
+        if let Whole::File { part, .. } = self {
+            let _ = std::fs::remove_file(part);
+        }
+    }
+
     /// That was all. Where it is, if it is a file.
     pub fn finish(self) -> Result<Option<PathBuf>> {
         let Whole::File { out, part, path } = self else {

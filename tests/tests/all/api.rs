@@ -15,6 +15,7 @@ use tonic_reflection::pb::v1::server_reflection_client::ServerReflectionClient;
 use tonic_reflection::pb::v1::server_reflection_request::MessageRequest;
 use tonic_reflection::pb::v1::server_reflection_response::MessageResponse;
 use tonic_reflection::pb::v1::{ServerReflectionRequest, ServerReflectionResponse};
+use tonic_reflection::pb::v1alpha;
 
 /// All that the product itself can say.
 const VERBOSE: &str =
@@ -183,7 +184,7 @@ async fn grpc_health_and_reflection_answer() -> Result<()> {
             host: String::new(),
             message_request: Some(MessageRequest::ListServices(String::new())),
         };
-        let mut client = ServerReflectionClient::new(channel);
+        let mut client = ServerReflectionClient::new(channel.clone());
         let mut answers = client.server_reflection_info(tokio_stream::iter([request])).await?.into_inner();
         let answer: ServerReflectionResponse = answers.message().await?.context("an answer")?;
         let Some(MessageResponse::ListServicesResponse(list)) = answer.message_response else {
@@ -194,6 +195,12 @@ async fn grpc_health_and_reflection_answer() -> Result<()> {
             ensure!(names.contains(&service), "{service} is not among {names:?}");
         }
         ensure!(names.iter().all(|name| !name.contains("internal")), "only the public API is shown: {names:?}");
+
+        let message_request = Some(v1alpha::server_reflection_request::MessageRequest::ListServices(String::new()));
+        let request = v1alpha::ServerReflectionRequest { host: String::new(), message_request };
+        let mut client = v1alpha::server_reflection_client::ServerReflectionClient::new(channel);
+        let answer = client.server_reflection_info(tokio_stream::iter([request])).await?.into_inner().message().await?;
+        ensure!(format!("{answer:?}").contains("dnc.v1.CheckService"), "{answer:?}");
     }
     cluster.passed()
 }

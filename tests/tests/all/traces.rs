@@ -1,7 +1,7 @@
 //! Traces go on from the caller through router and nodes, whichever way a call comes.
 
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -9,13 +9,15 @@ use anyhow::{Context, Result, ensure};
 use dnc_proto::v1;
 use dnc_proto::v1::check_service_client::CheckServiceClient;
 use dnc_proto::v1::suppression_service_client::SuppressionServiceClient;
+use dnc_tests::cluster::secured::authority;
 use dnc_tests::cluster::{Cluster, Loopback, Place, Places, Size, Victim};
+use dnc_tests::process::Role;
 use dnc_tests::{http, wait};
+use dnc_tls::{Mode, Port, Source, Tls};
 use opentelemetry_proto::tonic::collector::trace::v1::trace_service_server::{TraceService, TraceServiceServer};
 use opentelemetry_proto::tonic::collector::trace::v1::{ExportTraceServiceRequest, ExportTraceServiceResponse};
 use opentelemetry_proto::tonic::trace::v1::Span;
 use tokio::net::TcpListener;
-use tokio_stream::wrappers::TcpListenerStream;
 use tonic::transport::Server;
 use tonic::{Request, Response, Status};
 
@@ -29,17 +31,21 @@ const CALLER: [u8; 8] = [7; 8];
 #[derive(Clone, Default)]
 struct Collector(Arc<Mutex<Vec<Span>>>);
 
-/// Processes that send their traces there.
-struct Traced(SocketAddr);
+/// Processes that send their traces there: nodes over https by OpenTelemetry's own variable, the others in the clear by ours.
+struct Traced {
+    clear: SocketAddr,
+    secured: SocketAddr,
+    ca: PathBuf,
+}
 
 // === impl Collector ===
 
 impl Collector {
-    async fn start(&self) -> Result<SocketAddr> {
+    async fn start(&self, tls: Tls) -> Result<SocketAddr> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let address = listener.local_addr()?;
         let service = TraceServiceServer::new(self.clone());
-        tokio::spawn(Server::builder().add_service(service).serve_with_incoming(TcpListenerStream::new(listener)));
+        tokio::spawn(Server::builder().add_service(service).serve_with_incoming(tls.incoming(listener, Port::Grpc)));
         Ok(address)
     }
 
@@ -64,11 +70,26 @@ impl TraceService for Collector {
 
 // === impl Traced ===
 
+impl Traced {
+    async fn new(collector: &Collector, folder: &Path) -> Result<Traced> {
+        let (authority, ca) = (authority(1)?, folder.join("ca.pem"));
+        std::fs::write(&ca, authority.pem())?;
+        let own =
+            authority.issue(dnc_tls::Role::Router, "collector", &["127.0.0.1".into()], Duration::from_secs(3_600))?;
+        let tls = Tls::open(Source::issued(own.pem(), ca.clone()), Mode::Required, &dnc_tls::Role::ALL)?;
+        Ok(Traced { clear: collector.start(Tls::clear()).await?, secured: collector.start(tls).await?, ca })
+    }
+}
+
 impl Places for Traced {
     fn place(&mut self, process: Victim, data: &Path) -> Result<Place> {
         let mut place = Loopback.place(process, data)?;
+        let endpoint = match process.role {
+            Role::Node => ("OTEL_EXPORTER_OTLP_ENDPOINT", format!("https://{}", self.secured)),
+            Role::Meta | Role::Router => ("DNC_OTLP_ENDPOINT", format!("http://{}", self.clear)),
+        };
         let variables =
-            [("DNC_OTLP_ENDPOINT", format!("http://{}", self.0)), ("OTEL_BSP_SCHEDULE_DELAY", "100".into())];
+            [endpoint, ("SSL_CERT_FILE", self.ca.display().to_string()), ("OTEL_BSP_SCHEDULE_DELAY", "100".into())];
         place.around.variables.extend(variables.map(|(name, value)| (name.into(), value)));
         Ok(place)
     }
@@ -100,7 +121,8 @@ fn is_linked(spans: &[Span], span: &Span) -> bool {
 async fn spans_of_routers_and_nodes_are_children_of_the_callers_whichever_way_a_call_comes() -> Result<()> {
     let collector = Collector::default();
     let size = Size { routers: 1, ..Size::default() };
-    let cluster = Cluster::start_in(size, &mut Traced(collector.start().await?)).await?;
+    let folder = tempfile::tempdir()?;
+    let cluster = Cluster::start_in(size, &mut Traced::new(&collector, folder.path()).await?).await?;
     let url = cluster.router_urls().into_iter().next().context("a router")?;
     let mut checks = CheckServiceClient::connect(url.clone()).await?;
 

@@ -16,6 +16,7 @@ use super::Ground;
 use super::replace::{self, LeftOut};
 use super::rows::{self, ReadOptions, Row, Said};
 use crate::args::{Caller, Output};
+use crate::commands::encryption::refuse_encrypted;
 use crate::commands::suppress::IN_PART;
 use crate::commands::suppress::parts::{PATIENCE, count_all, unless_stopped};
 use crate::commands::{bar, client, explain};
@@ -81,6 +82,7 @@ impl Import {
         let ground = self.ground.map_or_else(String::new, |ground| ground.known().as_str().into());
         let usual =
             GrantExemptionRequest { granted_by: self.granted_by.clone(), ground, ..GrantExemptionRequest::default() };
+        refuse_encrypted(&self.file)?;
         let now = Zoned::now();
         // It may take so long until the last row is in.
         let begins = now.timestamp() + 1.hour();

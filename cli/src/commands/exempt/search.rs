@@ -12,8 +12,8 @@ use serde_json::{Value, json};
 
 use super::{Ground, table};
 use crate::args::{Caller, Output};
+use crate::commands::encryption::Encryption;
 use crate::commands::pages::{PAGE, Pages};
-use crate::commands::whole::Whole;
 use crate::commands::{client, explain};
 use crate::output;
 
@@ -37,6 +37,8 @@ pub struct Search {
 pub struct Export {
     /// Where to, as CSV; standard output if it is left out. A file appears under its name once it is whole.
     file: Option<PathBuf>,
+    #[command(flatten)]
+    encryption: Encryption,
     #[command(flatten)]
     of: Of,
     #[command(flatten)]
@@ -98,7 +100,7 @@ impl Search {
 impl Export {
     pub async fn run(self) -> Result<ExitCode> {
         let client = client(&self.caller)?;
-        let mut out = Whole::create(self.file)?;
+        let mut out = self.encryption.create(self.file)?;
         let mut text = csv::Writer::from_writer(Vec::new());
         text.write_record(columns())?;
         let mut count = 0;

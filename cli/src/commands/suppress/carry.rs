@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::IN_PART;
 use crate::args::{Caller, Output};
-use crate::commands::whole::Whole;
+use crate::commands::encryption::{Encryption, refuse_encrypted};
 use crate::commands::{bar, client, explain};
 use crate::output;
 
@@ -18,6 +18,8 @@ use crate::output;
 pub struct Export {
     /// Where to; standard output if it is left out. A file appears under its name once it is whole.
     file: Option<PathBuf>,
+    #[command(flatten)]
+    encryption: Encryption,
     /// The form; by default that of the file's name, else CSV.
     #[arg(long, value_enum)]
     format: Option<Format>,
@@ -79,7 +81,7 @@ impl Export {
         let request = ExportSuppressionsRequest { format: format.word(), registry: self.registry };
         let client = client(&self.caller)?;
         let mut pieces = client.export_suppressions(request).await.map_err(explain).context("export")?;
-        let mut out = Whole::create(self.file)?;
+        let mut out = self.encryption.create(self.file)?;
         let bar = bar::unknown();
         let mut bytes = 0;
         while let Some(piece) = pieces.message().await.context("the export is not whole")? {
@@ -101,6 +103,7 @@ impl Export {
 
 impl Import {
     pub async fn run(self) -> Result<ExitCode> {
+        refuse_encrypted(&self.file)?;
         let Some(format) = self.format.or_else(|| Format::of(&self.file)) else {
             bail!("{}: say --format csv or --format jsonl", self.file.display());
         };

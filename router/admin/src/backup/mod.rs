@@ -16,7 +16,7 @@ mod progress;
 mod refill;
 mod restore;
 mod schedule;
-mod seal;
+pub mod seal;
 mod store;
 mod verify;
 

@@ -1,4 +1,4 @@
-//! Files of backups, sealed: each with a key of its own, which stands at its beginning, sealed with one of the router's.
+//! Files of backups and exports, sealed: each with a key of its own, which stands at its beginning, sealed with one of the router's.
 //!
 //! A file goes in pieces, each sealed with its place and with whether it is the last one: none can be changed, moved or left out. That
 //! each file has another key is what lets the pieces be counted, instead of trusting in chance for billions of them.
@@ -9,7 +9,7 @@ use dnc_lists::keyring::Keyring;
 use zeroize::Zeroizing;
 
 /// What a sealed file begins with.
-const MAGIC: &[u8; 8] = b"dncseal1";
+pub const MAGIC: &[u8; 8] = b"dncseal1";
 /// Bytes of a piece before it is sealed, and what sealing adds to each.
 const PIECE: usize = 64 << 10;
 const TAG: usize = 16;
