@@ -88,7 +88,7 @@ bench: build ## measure the parts, then a cluster in one process under load
 	cargo bench --workspace
 	DNC=$(DNC) deploy/bench.sh
 
-bench-compare: tools ## a cluster against Redis and PostgreSQL, servers on core 1, load on core 0. NUMBERS=10000000 ROUNDS=5 NODES=1 to choose, SECURED=1 to measure it with TLS and keys too
+bench-compare: tools ## a cluster against Redis and PostgreSQL, servers on core 1, load on core 0. NUMBERS=10000000 ROUNDS=15 NODES=1 to choose, SECURED=1 to measure it with TLS and keys too
 	@deploy/setup.sh --bench
 	deploy/bench-compare.sh
 

@@ -132,7 +132,8 @@ class Release:
     def end(self) -> None:
         for pod in docker("ps", "--all", "--quiet").split():
             docker("rm", "--force", pod, check=False)
-        docker("volume", "prune", "--all", "--force")
+        for volume in docker("volume", "ls", "--quiet").split():
+            docker("volume", "rm", volume)
         docker("network", "rm", NETWORK)
 
 
