@@ -103,6 +103,9 @@ pub enum BadOptions {
     /// Tokens would let in nobody, or anybody.
     #[error("jwt: {0}")]
     BadJwt(&'static str),
+    /// They would limit nobody.
+    #[error("tenant_limits count by API keys and tokens, and authentication is off")]
+    LimitsWithoutKeys,
     /// Backups cannot be made so.
     #[error("backup.schedule: {0}")]
     BadSchedule(#[from] BadSchedule),
@@ -200,6 +203,9 @@ impl Options {
         }
         if let Some(fault) = self.jwt.fault() {
             return Err(BadOptions::BadJwt(fault));
+        }
+        if self.authentication == Mode::Off && !self.tenant_limits.is_empty() {
+            return Err(BadOptions::LimitsWithoutKeys);
         }
         self.backup.schedule()?;
         let import = &self.import;

@@ -27,7 +27,7 @@ pub struct Encryption {
 pub struct Decrypt {
     /// The encrypted export.
     file: PathBuf,
-    /// Where to. It appears under this name once all of it has been verified.
+    /// Where to, for its owner alone. It appears under this name once all of it has been verified.
     out: PathBuf,
     /// File with keys, one a line. Any of them may be the one.
     #[arg(long, value_name = "KEY_FILE")]
@@ -90,7 +90,7 @@ impl Decrypt {
     /// Writes the export in the clear, all of it or nothing.
     pub fn run(&self) -> Result<ExitCode> {
         let opener = Opener::new(Keyring::load(&self.with)?, EXPORT.into());
-        let mut out = Whole::create(Some(self.out.clone()))?;
+        let mut out = Whole::with_mode(self.out.clone(), 0o600)?;
         if let Err(why) = self.copy(opener, &mut out) {
             out.discard();
             return Err(why.context(format!("decrypt {}", self.file.display())));

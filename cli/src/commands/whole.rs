@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::PathBuf;
 
 use anyhow::{Context, Result};
@@ -18,8 +19,14 @@ impl Whole {
     /// Into this file, or to standard output if there is none.
     pub fn create(path: Option<PathBuf>) -> Result<Whole> {
         let Some(path) = path else { return Ok(Whole::Stdout) };
+        Whole::with_mode(path, 0o666)
+    }
+
+    /// Into a file with these permissions, less the umask.
+    pub fn with_mode(path: PathBuf, mode: u32) -> Result<Whole> {
         let part = PathBuf::from(format!("{}.part", path.display()));
-        let file = File::create(&part).with_context(|| format!("write {}", part.display()))?;
+        let file = File::options().write(true).create(true).truncate(true).mode(mode).open(&part);
+        let file = file.with_context(|| format!("write {}", part.display()))?;
         Ok(Whole::File { out: BufWriter::new(file), part, path })
     }
 

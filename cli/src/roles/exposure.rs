@@ -15,7 +15,7 @@ use crate::listen::Bound;
 /// What a data folder tells of how its process ran.
 pub struct History {
     mark: PathBuf,
-    has_data: bool,
+    is_older: bool,
 }
 
 /// Refuses to start a process that lacks some protection at ports that others reach, unless it is told to, by `insecure`, or `goes_on`: it
@@ -62,21 +62,26 @@ async fn judge(
 // === impl History ===
 
 impl History {
-    /// That of a folder which this process holds.
-    pub fn of(folder: &Path, has_data: bool) -> History {
-        History { mark: folder.join(PROTECTED), has_data }
+    /// That of a folder which this process holds. `is_older`: it has data, or takes the place of one in an open cluster.
+    pub fn of(folder: &Path, is_older: bool) -> History {
+        History { mark: folder.join(PROTECTED), is_older }
+    }
+
+    /// Whether nothing but `insecure` opens the process, whatever others of its cluster say.
+    pub fn is_protected(&self) -> bool {
+        self.mark.exists()
     }
 
     /// Whether the process may have been open to others, as all of release 0.1 could be.
     pub fn may_have_run_open(&self) -> bool {
-        self.has_data && !self.mark.exists()
+        self.is_older && !self.is_protected()
     }
 
     /// Marks a folder that begins closed, or is secured: a lost or changed setting must not open it later. An older one on loopback
     /// gets no mark, since its routers may be open.
     pub fn note(&self, is_open: bool, requires_tls: bool) -> Result<()> {
-        let is_protected = requires_tls || !(self.has_data || is_open);
-        if !is_protected || self.mark.exists() {
+        let needs_mark = requires_tls || !(self.is_older || is_open);
+        if !needs_mark || self.is_protected() {
             return Ok(());
         }
         match File::create(&self.mark) {
@@ -119,7 +124,7 @@ mod tests {
 
     #[test]
     fn a_folder_that_began_closed_or_was_secured_does_not_count_as_open_later() {
-        for (what, has_data, is_open, requires_tls, later) in [
+        for (what, is_older, is_open, requires_tls, later) in [
             ("new on loopback", false, false, false, false),
             ("new and secured", false, false, true, false),
             ("new and open", false, true, false, true),
@@ -128,7 +133,7 @@ mod tests {
             ("upgraded and secured", true, false, true, false),
         ] {
             let folder = tempfile::tempdir().unwrap();
-            History::of(folder.path(), has_data).note(is_open, requires_tls).unwrap();
+            History::of(folder.path(), is_older).note(is_open, requires_tls).unwrap();
             assert_eq!(History::of(folder.path(), true).may_have_run_open(), later, "{what}");
         }
     }

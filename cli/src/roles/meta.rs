@@ -70,8 +70,10 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
     let tls = identity.tls().cloned().unwrap_or_default();
     let found = owner::admit(&options.data_dir, Owner::Voter(options.id), &voters, &tls).await?;
     let _folder = Folder::hold(&options.data_dir)?;
+    // Open routers go by the word of any voter, also of a new one on loopback. Asked before binding, or it would wait for itself.
+    let is_older = found.is_some() || identity.takes_clear() && owner::is_open(&voters).await;
     let sockets = process.bind()?;
-    let history = History::of(&options.data_dir, found.is_some());
+    let history = History::of(&options.data_dir, is_older);
     let exposed = process.check_exposure(&sockets, &identity, &history, &voters).await?;
     options.is_open = identity.takes_clear() && (process.insecure || history.may_have_run_open() || exposed.is_some());
     let Sockets { service, raft, http } = sockets;

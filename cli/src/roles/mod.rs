@@ -148,7 +148,8 @@ impl Process {
     ) -> Result<Option<String>> {
         let ports = [(Setting("listen"), &sockets.service), (Setting("raft_listen"), &sockets.raft)];
         let lacks: &[&str] = if identity.is_secured() { &[] } else { &["TLS"] };
-        let goes_on = async { history.may_have_run_open() || dnc_meta::owner::is_open(voters).await };
+        let goes_on =
+            async { history.may_have_run_open() || !history.is_protected() && dnc_meta::owner::is_open(voters).await };
         let exposed = exposure::check(&ports, lacks, self.insecure, goes_on).await?;
         history.note(self.insecure || exposed.is_some(), !identity.takes_clear())?;
         Ok(exposed)

@@ -60,9 +60,9 @@ async fn a_key_is_made_rotated_and_revoked_at_the_prompt_and_an_export_is_encryp
     ensure!(listed.matches("dialer").count() == 2 && !listed.contains("dnck_"), "{listed}");
 
     std::fs::write(cluster.folder().join("export.keys"), "7".repeat(64))?;
-    for kind in ["suppress", "exempt"] {
+    for (kind, flags) in [("suppress", ""), ("exempt", " --source crm --granted-by tests")] {
         run("first.key", &format!("{kind} export sealed.csv --encrypt-with export.keys")).await?;
-        refused("first.key", &format!("{kind} import sealed.csv"), "dnc decrypt").await?;
+        refused("first.key", &format!("{kind} import sealed.csv{flags}"), "dnc decrypt").await?;
         run("first.key", "decrypt sealed.csv clear.csv --with export.keys").await?;
         let opened = std::fs::read_to_string(cluster.folder().join("clear.csv"))?;
         ensure!(opened == run("first.key", &format!("{kind} export")).await?, "{opened}");

@@ -91,6 +91,11 @@ impl Issued {
             if Instant::now() < next_try {
                 continue;
             }
+            if !is_of_first_ca && pause > PAUSE {
+                warn!(
+                    "the first CA in tls.ca has not signed the certificate of this process: put the voters' issuer_cert first there"
+                );
+            }
             match self.by.next(&self.tls).await {
                 Ok(pem) => {
                     self.source.replace(pem);
