@@ -16,6 +16,7 @@ use tonic::transport::Channel;
 
 use super::doors::{Door, Refusal, Told, call};
 use super::marked::{Marked, malformed, spelled};
+use super::rare;
 
 /// Loads lists with some of the numbers, and others that cannot be read.
 pub async fn lists(door: &Door, marked: &Marked) -> Result<Told> {
@@ -78,31 +79,10 @@ pub async fn at_once(door: &Door, marked: &Marked) -> Result<Told> {
     opt_outs(&mut told, &channel, &texts).await;
     files(&mut told, &channel, &texts).await;
     rules(&mut told, &channel, &texts).await;
-    rare_rest(&mut told, door, &texts).await?;
-    Ok(told)
-}
-
-/// The paths of REST that are not called for each number.
-async fn rare_rest(told: &mut Told, door: &Door, texts: &[(PhoneNumber, String)]) -> Result<()> {
     for (number, text) in texts.iter().step_by(101) {
-        let since = numbers::today().to_string();
-        let grant =
-            json!({ "phone_number": text, "ground": "consent", "since": since, "proof": text, "granted_by": text });
-        let opt_out = json!({ "phone_number": text, "reason": text, "added_by": text });
-        for (name, body) in [
-            ("POST exemptions/bulk", json!({ "items": [grant], "source": text })),
-            ("POST exemptions", grant),
-            ("POST suppression/bulk", json!({ "items": [opt_out] })),
-            ("POST suppression/bulk-remove", json!({ "phone_numbers": [text], "reason": text })),
-            ("POST suppression/rules", json!({ "type": "prefix", "pattern": text, "description": text })),
-            ("POST registries/federal/lookup", json!({ "phone_number": text })),
-            ("POST erase", json!({ "phone_number": text })),
-        ] {
-            let path = name.replace("POST ", "/api/v1/dnc/");
-            told.rest(name, *number, (door.rest, &path), &[], body.to_string()).await?;
-        }
+        rare::all(&mut told, door, &channel, *number, text).await?;
     }
-    Ok(())
+    Ok(told)
 }
 
 /// Notes what a bulk says of each of its items.

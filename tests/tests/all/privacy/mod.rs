@@ -4,6 +4,8 @@
 mod doors;
 mod many;
 mod marked;
+mod origin;
+mod rare;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -59,6 +61,7 @@ async fn no_number_leaves_a_process_but_to_who_asked_about_it() -> Result<()> {
     cluster.wait_settled().await?;
     let door = |index: usize| -> Door { Door { grpc: cluster.routers[index].grpc, rest: cluster.routers[index].http } };
     let mut told = many::lists(&door(0), &marked).await?;
+    origin::start(&cluster.router(0).await?).await?;
 
     let done = Arc::new(AtomicUsize::new(0));
     let mut callers = JoinSet::new();
