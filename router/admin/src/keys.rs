@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use dnc_core::access::{ApiKey, Denied, KeyId, KeyRecord, ParseKeyIdError, ParseRoleError, Principal, Role};
-use dnc_core::catalog::{Catalog, Change};
+use dnc_core::catalog::{Catalog, Change, Refusal};
 use dnc_core::ids::TenantId;
 use dnc_core::registry::check_name;
 use dnc_meta_client::Known;
@@ -169,7 +169,8 @@ impl ApiKeys {
 
     /// A new key and its record.
     fn make(&self, record: impl FnOnce(KeyId, [u8; 32]) -> KeyRecord) -> Result<(ApiKey, KeyRecord), Error> {
-        let cluster_key = cluster_key(&self.cluster.known().catalog).ok_or(Error::Change(ChangeError::NotTaken))?;
+        let cluster_key =
+            cluster_key(&self.cluster.known().catalog).ok_or(ChangeError::Refused(Refusal::NotFounded))?;
         let key = generate();
         let digest = key.digest(&cluster_key);
         Ok((key, record(ApiKey::id(&digest), digest)))

@@ -7,7 +7,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dnc_core::catalog::{Catalog, Change, Decision};
+use dnc_core::catalog::{Catalog, Change, Decision, Refusal};
 use dnc_core::command::{ShardCommand, ShardReply};
 use dnc_core::ids::{RegistryId, ShardId, VersionId};
 use dnc_core::number::PhoneNumber;
@@ -149,7 +149,7 @@ impl Cluster for ShardClient {
     async fn propose(&self, change: &Change, limit: Duration) -> Result<Decision, ProposeError> {
         if self.known().catalog.founding.is_none() {
             // Whoever takes it may belong to another cluster.
-            return Err(ProposeError::Rejected("this router does not know its cluster yet".into()));
+            return Ok(Decision::Refused(Refusal::NotFounded));
         }
         self.meta().propose(change, limit).await
     }

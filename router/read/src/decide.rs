@@ -34,9 +34,9 @@ pub enum ChangeError {
     /// The meta group says no.
     #[error("{0}")]
     Refused(Refusal),
-    /// The meta group takes no such change.
-    #[error("the meta group does not take the change; nothing was changed")]
-    NotTaken,
+    /// The meta group takes no such change, or not from this router.
+    #[error("the meta group does not take the change, and nothing was changed: {0}")]
+    NotTaken(String),
     /// It is not known whether it was decided.
     #[error("the meta group did not confirm in time; repeating the request is safe")]
     Unconfirmed,
@@ -63,7 +63,8 @@ impl Failure for ChangeError {
         match self {
             ChangeError::Refused(why) => kind_of(why),
             ChangeError::Unconfirmed | ChangeError::NotTold { .. } => Kind::Unavailable,
-            ChangeError::NotTaken | ChangeError::Unexpected => Kind::Internal,
+            ChangeError::NotTaken(_) => Kind::Precondition,
+            ChangeError::Unexpected => Kind::Internal,
         }
     }
 }
@@ -110,7 +111,7 @@ pub async fn heard(
     deadline: Instant,
 ) -> Result<(Decision, Arc<Known>), ChangeError> {
     let decision = proposed.map_err(|why| match why {
-        ProposeError::Rejected(_) => ChangeError::NotTaken,
+        ProposeError::Rejected(why) => ChangeError::NotTaken(why),
         ProposeError::TimedOut { .. } => ChangeError::Unconfirmed,
     })?;
     let revision = match &decision {
