@@ -152,6 +152,12 @@ impl Peer {
         Some(Peer { identity: certificate.identity()?, certificate })
     }
 
+    /// The bytes of its certificate.
+    #[cfg(feature = "issue")]
+    pub(crate) fn der(&self) -> &CertificateDer<'static> {
+        self.certificate.der()
+    }
+
     /// When its certificate ends.
     pub(crate) fn ends(&self) -> SystemTime {
         self.certificate.not_after

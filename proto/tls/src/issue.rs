@@ -1,5 +1,6 @@
 //! Makes certificates: a CA for a cluster, and with it one for each process, whose key it makes too or never sees.
 
+use std::slice;
 use std::time::{Duration, SystemTime};
 
 use rcgen::string::Ia5String;
@@ -9,8 +10,9 @@ use rcgen::{
 };
 use rustls::pki_types::CertificateSigningRequestDer;
 
-use crate::certificate::{Certificate, UnreadableCertificate};
+use crate::certificate::{Certificate, Peer, UnreadableCertificate};
 use crate::identity::{BadIdentity, Identity, Role, is_name};
+use crate::material::{check_signed, roots};
 
 /// Certificates are valid from a little before they are made: clocks differ.
 const BEFORE: Duration = Duration::from_secs(3_600);
@@ -23,6 +25,7 @@ const CA_OF: &str = "dnc CA of ";
 pub struct Authority {
     cluster: String,
     issuer: Issuer<'static, KeyPair>,
+    certificate: Certificate,
     pem: String,
 }
 
@@ -96,8 +99,7 @@ impl Authority {
         let now = SystemTime::now();
         (params.not_before, params.not_after) = ((now - BEFORE).into(), (now + valid).into());
         let issued = Issued { cert: params.self_signed(&key)?.pem(), key: key.serialize_pem() };
-        let pem = issued.cert.clone();
-        Ok((Authority { cluster: cluster.to_owned(), issuer: Issuer::new(params, key), pem }, issued))
+        Ok((Authority::open(&issued.cert, &issued.key)?, issued))
     }
 
     /// Takes up one that was made before.
@@ -112,7 +114,7 @@ impl Authority {
         }
         // As it is written there: names that are the same but for their form are two names to whoever verifies.
         let issuer = Issuer::from_ca_cert_der(certificate.der(), key)?;
-        Ok(Authority { cluster, issuer, pem: cert.to_owned() })
+        Ok(Authority { cluster, issuer, certificate, pem: cert.to_owned() })
     }
 
     /// The name of its cluster.
@@ -123,6 +125,12 @@ impl Authority {
     /// Its certificate, in PEM form.
     pub fn pem(&self) -> &str {
         &self.pem
+    }
+
+    /// Whether it has signed the certificate that a peer shows.
+    pub fn has_issued(&self, peer: &Peer) -> bool {
+        let is_signed = |roots| check_signed(slice::from_ref(peer.der()), &roots, SystemTime::now()).is_ok();
+        roots(slice::from_ref(&self.certificate)).is_ok_and(is_signed)
     }
 
     /// Makes a certificate, and its key, for a process that is reached at these hosts.

@@ -139,7 +139,11 @@ impl Material {
 }
 
 /// Whether a CA has signed the first of these certificates, by way of the others.
-fn check_signed(chain: &[CertificateDer<'_>], roots: &RootCertStore, at: SystemTime) -> Result<(), rustls::Error> {
+pub(crate) fn check_signed(
+    chain: &[CertificateDer<'_>],
+    roots: &RootCertStore,
+    at: SystemTime,
+) -> Result<(), rustls::Error> {
     let (first, between) = chain.split_first().ok_or(rustls::Error::NoCertificatesPresented)?;
     let at = UnixTime::since_unix_epoch(at.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default());
     let algorithms = provider().signature_verification_algorithms.all;

@@ -141,6 +141,13 @@ impl CertificateService for IssuerService {
                 "certificates of nodes and routers are renewed, not that of {who}"
             )));
         }
+        // While a CA is changed both are trusted. A stolen certificate of the old one must not be exchanged for one of the new.
+        let (issuer, shown) = (Arc::clone(&self.issuer), peer.clone());
+        if !blocking(move || Ok(issuer.authority()?.has_issued(&shown))).await? {
+            return Err(Status::permission_denied(format!(
+                "the certificate of {who} is of another CA than the one that issues now: a new one needs the join token"
+            )));
+        }
         let issued = self.issue(request.into_inner().csr, who.role, who.name.clone(), peer.hosts().to_vec()).await?;
         count("renewed");
         tracing::info!(%who, "the certificate of a process is renewed");

@@ -6,15 +6,16 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use dnc_client::{CaFile, Client};
 use dnc_core::verdict::Verdict;
+use dnc_proto::internal::certificate_service_client::CertificateServiceClient;
 use dnc_proto::internal::join_service_client::JoinServiceClient;
 use dnc_proto::internal::meta_service_client::MetaServiceClient;
-use dnc_proto::internal::{HelloRequest, JoinRequest};
+use dnc_proto::internal::{HelloRequest, JoinRequest, RenewRequest};
 use dnc_tests::cluster::secured::replace;
 use dnc_tests::cluster::{Cluster, Issuing, Size};
 use dnc_tests::process::Process;
 use dnc_tests::wait::until;
-use dnc_tls::Role;
 use dnc_tls::issue::{Authority, Request};
+use dnc_tls::{Mode, Role, Source, Tls};
 use tonic::Code;
 use tonic::transport::Endpoint;
 
@@ -113,13 +114,14 @@ async fn a_tls_certificate_is_renewed_by_itself_and_one_that_has_ended_is_replac
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_clusters_own_tls_ca_changes_under_load_without_a_restart_or_a_failed_check() -> Result<()> {
+async fn the_clusters_own_tls_ca_changes_under_load_without_a_failed_check_and_a_thief_stays_behind() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let (mut places, next) = (Issuing::new(&folder.path().join("ca"))?, Issuing::new(&folder.path().join("next"))?);
     let mut cluster = Cluster::start_in(SMALL, &mut places).await?;
     let trusted = places.file("ca.pem");
     let (old, new) = (fs::read_to_string(&trusted)?, fs::read_to_string(next.file("ca.pem"))?);
     let callers = Callers::start(&cluster, &trusted).await?;
+    let stolen = fs::read_to_string(cluster.nodes[0].data.join("certificate.pem"))?;
 
     replace(&trusted, &format!("{old}{new}"))?;
     for process in cluster.processes() {
@@ -135,6 +137,11 @@ async fn the_clusters_own_tls_ca_changes_under_load_without_a_restart_or_a_faile
         Ok(shown(&cluster).await?.iter().all(|metrics| metrics.lines().any(is_new)).then_some(()))
     })
     .await?;
+    let thief = Tls::open(Source::issued(stolen, trusted.clone()), Mode::Required, &[Role::Node])?;
+    let voter = thief.channel(&Endpoint::from_shared(format!("http://{}", cluster.meta[0].grpc))?, Role::Meta);
+    let renewed = CertificateServiceClient::new(voter).renew(RenewRequest { csr: Request::new()?.csr().into() }).await;
+    let refused = renewed.err().context("a certificate of the old CA was exchanged for one of the new")?;
+    ensure!(refused.code() == Code::PermissionDenied && refused.message().contains("join token"), "{refused}");
     replace(&trusted, &new)?;
     in_use(&cluster, "ca", 1).await?;
     callers.end_after_a_restart(&mut cluster).await?;

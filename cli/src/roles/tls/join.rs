@@ -110,7 +110,7 @@ impl Member {
     pub async fn renew(&self, present: &Tls) -> Result<String> {
         let pem = match self.certified(&Shown::Certificate(present)).await {
             Ok(pem) => pem,
-            Err(why) => self.ask().await.map_err(|_| why)?,
+            Err(why) => self.ask().await.with_context(|| format!("{why:#}; and by the join token"))?,
         };
         self.take(pem.clone())?;
         Ok(pem)
