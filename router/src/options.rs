@@ -290,6 +290,14 @@ mod tests {
     }
 
     #[test]
+    fn limits_of_tenants_need_authentication() {
+        let tenant_limits = vec!["*=10".to_owned().try_into().expect("a limit")];
+        let open = Options { tenant_limits, ..with_peer() };
+        assert_eq!(open.check(), Err(BadOptions::LimitsWithoutKeys));
+        assert_eq!(Options { authentication: Mode::Required, ..open }.check(), Ok(()));
+    }
+
+    #[test]
     fn origins_are_read_as_people_copy_them_and_nothing_else_is_one() {
         for (given, read) in [
             ("https://crm.example", "https://crm.example"),

@@ -91,6 +91,9 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
     if let Some(exposed) = exposed {
         warn!("{exposed}");
     }
+    if options.authentication == AuthenticationMode::Observed {
+        warn!("authentication is `observed`: whoever has no API key is answered as an admin, and can make keys");
+    }
     info!(grpc = %grpc.address, http = %http.address, "router starts");
 
     let (ready, is_ready) = watch::channel(false);

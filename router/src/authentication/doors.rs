@@ -226,6 +226,9 @@ const DOORS: &[(Door, &[&str])] = &[
 /// Single checks, which are looked up by no path where they are taken past the general server.
 pub const CHECK: &str = "/dnc.v1.CheckService/Check";
 
+/// Where a number is asked of a list's origin.
+const LOOKUPS: [&str; 2] = ["/dnc.v1.SyncService/Lookup", "/api/v1/dnc/registries/{id}/lookup"];
+
 /// By method and path. gRPC has no other method than POST.
 static BY_PATH: LazyLock<HashMap<(&'static str, &'static str), Door>> = LazyLock::new(|| {
     let split = |name: &'static str| name.split_once(' ').unwrap_or(("POST", name));
@@ -257,6 +260,11 @@ pub fn methods(route: &str) -> String {
 /// Whether what is asked here is answered by shards in any case, which know of every catalog that somebody was told of.
 pub fn asks_shards(path: &str) -> bool {
     path.starts_with("/dnc.v1.CheckService/") || path.starts_with("/api/v1/dnc/check")
+}
+
+/// Whether limits count a call here as a check. A lookup does: it takes from what a provider allows all tenants together.
+pub fn counts_as_check(path: &str) -> bool {
+    asks_shards(path) || LOOKUPS.contains(&path)
 }
 
 /// All doors, for tests: method, path, and what they ask.

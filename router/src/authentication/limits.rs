@@ -27,10 +27,16 @@ pub struct TenantLimit {
 #[error("{0:?} is no limit: write a tenant's name or *, and numbers a second above 0, as in \"acme=5000\"")]
 pub struct BadTenantLimit(String);
 
+/// A key's limit, counted twice: a dialer that uses it up by checks must still be able to enter an opt-out.
+pub(super) struct KeyRates {
+    pub checks: Rate,
+    pub others: Rate,
+}
+
 /// The rates of those who have a limit.
 pub(super) struct Limits {
     configured: Vec<TenantLimit>,
-    keys: Mutex<HashMap<KeyId, Arc<Rate>>>,
+    keys: Mutex<HashMap<KeyId, Arc<KeyRates>>>,
     tenants: Mutex<HashMap<TenantId, Arc<Rate>>>,
 }
 
@@ -61,12 +67,13 @@ impl Limits {
         Limits { configured, keys: Mutex::default(), tenants: Mutex::default() }
     }
 
-    pub fn of_key(&self, known: &Known, record: &KeyRecord) -> Option<Arc<Rate>> {
+    pub fn of_key(&self, known: &Known, record: &KeyRecord) -> Option<Arc<KeyRates>> {
         let limit = record.numbers_per_s?;
         let mut rates = self.keys.lock();
         // Never more than the catalog has keys.
         rates.retain(|id, _| known.catalog.keys.all.contains_key(id));
-        Some(Arc::clone(rates.entry(record.id).or_insert_with(|| Arc::new(Rate::new(limit)))))
+        let new = || Arc::new(KeyRates { checks: Rate::new(limit), others: Rate::new(limit) });
+        Some(Arc::clone(rates.entry(record.id).or_insert_with(new)))
     }
 
     pub fn of_tenant(&self, known: &Known, id: TenantId) -> Option<Arc<Rate>> {

@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use axum::http::HeaderValue;
 use dnc_admin::keys::cluster_key;
-use dnc_core::access::{ApiKey, BadApiKey, Denied, Principal, Rate, is_same};
+use dnc_core::access::{ApiKey, BadApiKey, Denied, Principal, is_same};
 use dnc_meta_client::Known;
 use dnc_read::clock::now_ms;
 use dnc_read::cluster::SharedCluster;
@@ -34,8 +34,8 @@ use serde::{Deserialize, Serialize};
 use self::doors::Door;
 use self::jwt::{BadToken, Tokens};
 pub use self::layer::{Authenticate, bearer};
-use self::limits::Limits;
 pub use self::limits::TenantLimit;
+use self::limits::{KeyRates, Limits};
 use self::notices::Notices;
 pub use self::session::Session;
 use self::session::{End, Seen};
@@ -184,7 +184,7 @@ impl Authentication {
         let entered = self.recognise(peer, key).and_then(|session| {
             session.seen.principal.check(needed?)?;
             session.check_tenant(tenant)?;
-            session.take_turn(doors::asks_shards(path))?;
+            session.take_turn(doors::counts_as_check(path))?;
             Ok(session)
         });
         match entered {
@@ -260,7 +260,7 @@ impl Authentication {
         Ok(self.session(known, Principal { key: None, name, tenant, role: token.role }, end, None))
     }
 
-    fn session(&self, known: &Known, principal: Principal, end: End, rate: Option<Arc<Rate>>) -> Session {
+    fn session(&self, known: &Known, principal: Principal, end: End, key_rates: Option<Arc<KeyRates>>) -> Session {
         let tenant = principal.tenant.and_then(|id| known.view.tenant(id));
         let seen = Seen {
             tenant: tenant.map(|tenant| HeaderValue::from_str(&tenant.name).expect("names are plain")),
@@ -268,7 +268,7 @@ impl Authentication {
             principal,
             revision: known.catalog.keys.revision,
             end,
-            rate,
+            key_rates,
             is_enforced: self.inner.mode == Mode::Required,
             cluster: self.inner.cluster.clone(),
         };

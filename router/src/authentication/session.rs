@@ -13,6 +13,7 @@ use dnc_read::cluster::SharedCluster;
 
 use super::Refused;
 use super::jwt::PublicKey;
+use super::limits::KeyRates;
 
 /// Time for a shard to say whether there is a newer catalog.
 const CONFIRM: Duration = Duration::from_millis(300);
@@ -34,7 +35,7 @@ pub(super) struct Seen {
     /// When the keys had changed last as it was looked up.
     pub revision: u64,
     pub end: End,
-    pub rate: Option<Arc<Rate>>,
+    pub key_rates: Option<Arc<KeyRates>>,
     /// For checks alone: a dialer that uses it up must keep nobody from entering an opt-out, or from revoking its key.
     pub tenant_rate: Option<Arc<Rate>>,
     pub is_enforced: bool,
@@ -95,8 +96,9 @@ impl Session {
         self.rates(is_check).map(|rate| rate.wait(STARTED.elapsed())).max().unwrap_or_default()
     }
 
-    fn rates(&self, is_check: bool) -> impl Iterator<Item = &Arc<Rate>> {
-        self.seen.rate.iter().chain(self.seen.tenant_rate.as_ref().filter(|_| is_check))
+    fn rates(&self, is_check: bool) -> impl Iterator<Item = &Rate> {
+        let of_key = self.seen.key_rates.as_deref().map(|rates| if is_check { &rates.checks } else { &rates.others });
+        of_key.into_iter().chain(self.seen.tenant_rate.as_deref().filter(|_| is_check))
     }
 
     /// Whether the key is still good by all that this router knows now. Whoever has asked shards before knows of every

@@ -369,7 +369,7 @@ async fn keys_and_tokens_share_their_tenants_limit_which_holds_up_neither_opt_ou
     let (first, second) = (make(&fake, Role::Telephony, false, 0).await.0, make(&fake, Role::Admin, false, 0).await.0);
     spend_all(enter(doors::CHECK, &first).expect("let in").as_ref(), 1_000);
     for key in [first, second, token("telephony", Some("acme"), 3_600_000)] {
-        for check in [doors::CHECK, "/api/v1/dnc/check/bulk"] {
+        for check in [doors::CHECK, "/api/v1/dnc/check/bulk", "/api/v1/dnc/registries/{id}/lookup"] {
             assert!(matches!(enter(check, &key), Err(Refused::TooFast(_))), "{check}");
         }
         assert!(enter("/api/v1/dnc/suppression", &key).is_ok());
@@ -377,6 +377,18 @@ async fn keys_and_tokens_share_their_tenants_limit_which_holds_up_neither_opt_ou
     let other = token("telephony", None, 3_600_000);
     spend_all(enter(doors::CHECK, &other).expect("another tenant is let in").as_ref(), 1_000_000_000);
     assert!(matches!(enter(doors::CHECK, &other), Err(Refused::TooFast(_))), "it has the limit of all others");
+}
+
+#[tokio::test]
+async fn a_key_that_has_used_its_limit_up_by_checks_still_enters_opt_outs_within_that_limit() {
+    let fake = cluster();
+    let authentication = Authentication::new(&options(Mode::Required), None, None, fake.shared());
+    let (key, _) = make(&fake, Role::Telephony, false, 1).await;
+    let enter = |path| authentication.enter(&Peer::default(), ("POST", path), Some(key.as_bytes()), None);
+    spend_all(enter(doors::CHECK).expect("let in").as_ref(), 1_000);
+    assert!(matches!(enter(doors::CHECK), Err(Refused::TooFast(_))));
+    assert!(enter("/api/v1/dnc/suppression").is_ok());
+    assert!((0..100).any(|_| matches!(enter("/api/v1/dnc/suppression"), Err(Refused::TooFast(_)))));
 }
 
 #[tokio::test]
