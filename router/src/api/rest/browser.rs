@@ -3,8 +3,11 @@
 //! A browser sends requests for whatever page is open, also to a router on the same machine or inside the company. So a page of another
 //! site changes nothing here, and reads nothing, unless an operator names that site (`allowed_origins`).
 
+use std::net::IpAddr;
+
 use axum::Router;
 use axum::extract::{Request, State as Shared};
+use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, header};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
@@ -15,6 +18,7 @@ use tower_http::cors::{AllowOrigin, CorsLayer};
 use super::problem::Problem;
 use super::write_id::IDEMPOTENCY_KEY;
 use crate::api::state::State;
+use crate::authentication::Mode;
 use crate::options::Origin;
 
 /// Said with every answer. A proxy that keeps an answer would say CLEAR after an opt-out.
@@ -46,7 +50,9 @@ pub fn guarded(app: Router, state: State) -> Router {
 }
 
 async fn guard(Shared(state): Shared<State>, request: Request, next: Next) -> Response {
-    let refused = !request.method().is_safe() && is_of_another_site(request.headers(), &state.options.allowed_origins);
+    let needs_keys = state.options.authentication == Mode::Required;
+    let refused = !request.method().is_safe()
+        && is_of_another_site(request.headers(), &state.options.allowed_origins, needs_keys);
     let mut response = if refused { Problem::foreign_page().into_response() } else { next.run(request).await };
     for (name, value) in TOLD {
         response.headers_mut().entry(name).or_insert(HeaderValue::from_static(value));
@@ -55,7 +61,7 @@ async fn guard(Shared(state): Shared<State>, request: Request, next: Next) -> Re
 }
 
 /// Whether a page of a site that nobody named sends this. Programs other than browsers send neither of the two headers.
-fn is_of_another_site(headers: &HeaderMap, allowed: &[Origin]) -> bool {
+fn is_of_another_site(headers: &HeaderMap, allowed: &[Origin], needs_keys: bool) -> bool {
     let said = |name: HeaderName| headers.get(name).map(|value| value.to_str().unwrap_or_default());
     let origin = said(header::ORIGIN);
     if origin.is_some_and(|origin| allowed.iter().any(|allowed| allowed.as_str().eq_ignore_ascii_case(origin))) {
@@ -64,12 +70,18 @@ fn is_of_another_site(headers: &HeaderMap, allowed: &[Origin]) -> bool {
     match (said(HeaderName::from_static("sec-fetch-site")), origin) {
         // What a browser says by itself, and no page can change.
         (Some(site), _) => !matches!(site, "same-origin" | "none"),
-        (None, Some(origin)) => {
-            let host = origin.split_once("://").map(|(_, host)| host);
-            host.is_none() || host != said(header::HOST)
-        }
+        (None, Some(origin)) => match origin.split_once("://") {
+            Some((scheme, host)) if Some(host) == said(header::HOST) => !needs_keys && may_be_rebound(scheme, host),
+            _ => true,
+        },
         (None, None) => false,
     }
+}
+
+/// Whether a foreign site could have pointed this name at the router (DNS rebinding). A browser takes its page for the router's own.
+fn may_be_rebound(scheme: &str, host: &str) -> bool {
+    let name = host.parse::<Authority>().map(|authority| authority.host().trim_matches(['[', ']']).to_owned());
+    scheme != "https" && !name.is_ok_and(|name| name == "localhost" || name.parse::<IpAddr>().is_ok())
 }
 
 #[cfg(test)]
@@ -77,9 +89,13 @@ mod tests {
     use super::*;
 
     fn refused(headers: &[(&'static str, &'static str)]) -> bool {
+        refused_where(true, headers)
+    }
+
+    fn refused_where(needs_keys: bool, headers: &[(&'static str, &'static str)]) -> bool {
         let headers =
             headers.iter().map(|(name, value)| (HeaderName::from_static(name), HeaderValue::from_static(value)));
-        is_of_another_site(&headers.collect(), &["https://crm.example".parse().expect("an origin")])
+        is_of_another_site(&headers.collect(), &["https://crm.example".parse().expect("an origin")], needs_keys)
     }
 
     #[test]
@@ -94,5 +110,19 @@ mod tests {
         assert!(refused(&[host, ("origin", "null")]), "a page that hides where it is from");
         assert!(refused(&[host, ("sec-fetch-site", "cross-site")]));
         assert!(refused(&[host, ("origin", "http://router:7480"), ("sec-fetch-site", "same-site")]));
+    }
+
+    #[test]
+    fn without_keys_a_name_that_anybody_could_point_at_the_router_is_another_site() {
+        for (host, origin, is_refused) in [
+            ("other.example:7480", "http://other.example:7480", true),
+            ("localhost.other.example", "http://localhost.other.example", true),
+            ("dnc.example", "https://dnc.example", false),
+            ("localhost:7480", "http://localhost:7480", false),
+            ("10.0.0.7:7480", "http://10.0.0.7:7480", false),
+            ("[::1]:7480", "http://[::1]:7480", false),
+        ] {
+            assert_eq!(refused_where(false, &[("host", host), ("origin", origin)]), is_refused, "{origin}");
+        }
     }
 }
