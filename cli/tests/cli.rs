@@ -223,7 +223,7 @@ fn a_node_that_began_on_loopback_is_not_opened_by_another_address_alone() {
 }
 
 #[test]
-fn a_router_of_a_cluster_that_runs_in_the_clear_goes_on_in_it() {
+fn a_router_of_a_cluster_that_runs_in_the_clear_goes_on_in_it_and_a_protected_node_does_not() {
     let folder = tempfile::tempdir().unwrap();
     let free = || std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
     let (service, raft) = (free(), free());
@@ -235,7 +235,14 @@ fn a_router_of_a_cluster_that_runs_in_the_clear_goes_on_in_it() {
     assert!(log.any(|line| line.contains("taking part in the meta group")));
     let router = ["router", "--meta", &service, "--grpc-listen=0.0.0.0:0", "--http-listen=127.0.0.1:0"];
     let goes_on = logged(&router, &[], "whoever reaches 0.0.0.0:");
+    let protected = tempfile::tempdir().unwrap();
+    std::fs::write(protected.path().join("dnc.protected"), "").unwrap();
+    let node =
+        ["node", "--meta", &service, "--data-dir", protected.path().to_str().unwrap(), "--advertise=127.0.0.1:1"];
+    let ports = ["--listen=0.0.0.0:0", "--raft-listen=127.0.0.1:0", "--http-listen=127.0.0.1:0"];
+    let stays_closed = logged(&[&node[..], &ports].concat(), &[], "whoever reaches 0.0.0.0:");
     voter.kill().and_then(|()| voter.wait()).unwrap();
+    assert!(stays_closed.starts_with("error: "), "{stays_closed}");
     assert!(goes_on.contains("WARN") && goes_on.contains("its cluster ran like this before"), "{goes_on}");
 }
 

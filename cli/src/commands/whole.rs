@@ -25,7 +25,9 @@ impl Whole {
     /// Into a file with these permissions, less the umask.
     pub fn with_mode(path: PathBuf, mode: u32) -> Result<Whole> {
         let part = PathBuf::from(format!("{}.part", path.display()));
-        let file = File::options().write(true).create(true).truncate(true).mode(mode).open(&part);
+        // One that was left behind would keep its permissions. If it cannot be removed, opening says so.
+        let _ = std::fs::remove_file(&part);
+        let file = File::options().write(true).create_new(true).mode(mode).open(&part);
         let file = file.with_context(|| format!("write {}", part.display()))?;
         Ok(Whole::File { out: BufWriter::new(file), part, path })
     }
@@ -56,5 +58,24 @@ impl Whole {
         out.sync_all().with_context(write)?;
         std::fs::rename(&part, &path).with_context(|| format!("write {}", path.display()))?;
         Ok(Some(path))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
+    use super::*;
+
+    #[test]
+    fn a_file_has_its_own_permissions_though_a_part_was_left_behind() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("clear.csv");
+        let mut left = Whole::with_mode(path.clone(), 0o666).unwrap();
+        left.write(b"broken off").unwrap();
+        drop(left);
+        Whole::with_mode(path.clone(), 0o600).unwrap().finish().unwrap();
+        let written = path.metadata().unwrap();
+        assert_eq!((written.permissions().mode() & 0o777, written.len()), (0o600, 0));
     }
 }

@@ -84,10 +84,11 @@ impl History {
         if !needs_mark || self.is_protected() {
             return Ok(());
         }
-        match File::create(&self.mark) {
+        let folder = self.mark.parent().expect("it was joined to one");
+        match File::create(&self.mark).and_then(|mark| mark.sync_all()).and_then(|()| File::open(folder)?.sync_all()) {
             // A server starts on a full disk.
-            Err(error) if error.kind() == ErrorKind::StorageFull => Ok(()),
-            made => made.map(drop).with_context(|| format!("write {}", self.mark.display())),
+            Err(error) if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) => Ok(()),
+            made => made.with_context(|| format!("write {}", self.mark.display())),
         }
     }
 }
