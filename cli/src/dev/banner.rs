@@ -22,7 +22,8 @@ ready: three meta voters, three nodes and a router, data in {folder}
 
 try next:
 {router}  dnc registry list
-  dnc import --list-date $(date -u +%F) --covers 201 docs/samples/full_201.txt.zip
+  printf '%s\\n' 201-555-0100 201-555-0101 > dnc-example.txt
+  dnc import dnc-example.txt --list-date $(date -u +%F) --covers 201
   dnc check 201-555-0100 201-555-0123
   curl http://{http}/api/v1/dnc/check/2015550100
   dnc suppress add 201-555-0123 --reason \"asked by phone\" --added-by me

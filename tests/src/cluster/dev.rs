@@ -67,6 +67,11 @@ impl Dev {
         self.process.grpc
     }
 
+    /// What it has printed so far.
+    pub fn output(&self) -> Result<String> {
+        self.process.log_text()
+    }
+
     /// Asks it to end, and waits until it has. Its data stay.
     pub async fn end(mut self) -> Result<()> {
         let status = self.process.terminate(END_LIMIT).await?;

@@ -3,11 +3,14 @@
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::Output;
 
 use anyhow::{Context, Result, ensure};
 use dnc_tests::binary::dnc;
-use dnc_tests::cluster::Dev;
+use dnc_tests::cluster::{Dev, READY_LIMIT};
+use dnc_tests::wait::until;
+use tempfile::TempDir;
+use tokio::process::Command;
 
 /// Pages that say where something is in the code.
 const MAPS: [&str; 3] = ["docs/glossary.md", "docs/adding-a-field.md", "docs/adding-an-endpoint.md"];
@@ -29,26 +32,38 @@ fn promised(line: &str) -> Option<&str> {
     ["CLEAR", "LISTED", "UNKNOWN"].contains(&word).then_some(word)
 }
 
+/// A shell in an empty folder that finds `dnc`.
+struct Shell {
+    folder: TempDir,
+}
+
+impl Shell {
+    fn new() -> Result<Shell> {
+        let folder = tempfile::tempdir()?;
+        fs::create_dir(folder.path().join("bin"))?;
+        symlink(dnc()?, folder.path().join("bin/dnc"))?;
+        Ok(Shell { folder })
+    }
+
+    async fn run(&self, cluster: &Dev, lines: &str) -> Result<Output> {
+        let path = format!("{}:{}", self.folder.path().join("bin").display(), std::env::var("PATH")?);
+        let mut command = Command::new("sh");
+        command.args(["-c", lines]).current_dir(self.folder.path()).env("PATH", path);
+        command.env("DNC_ROUTER", format!("http://{}", cluster.grpc())).output().await.context("run a shell")
+    }
+}
+
 #[tokio::test]
 async fn the_tour_of_the_readme_works_twice() -> Result<()> {
     let readme = fs::read_to_string(root().join("README.md"))?;
     let tour = tour(&readme).context("the README has a block of the language sh")?;
     ensure!(["CLEAR", "LISTED"].iter().all(|verdict| tour.lines().any(|line| promised(line) == Some(verdict))));
 
-    let folder = tempfile::tempdir()?;
-    let (programs, here) = (folder.path().join("bin"), folder.path().join("here"));
-    fs::create_dir_all(&programs)?;
-    fs::create_dir_all(&here)?;
-    symlink(dnc()?, programs.join("dnc"))?;
-    let path = format!("{}:{}", programs.display(), std::env::var("PATH")?);
-
-    let cluster = Dev::start(&dnc()?, &here.join("data")).await?;
+    let shell = Shell::new()?;
+    let cluster = Dev::start(&dnc()?, &shell.folder.path().join("data")).await?;
     for round in ["first", "second"] {
         for line in tour.lines() {
-            let mut command = Command::new("sh");
-            command.args(["-c", line]).current_dir(&here).env("PATH", &path);
-            command.env("DNC_ROUTER", format!("http://{}", cluster.grpc()));
-            let done = tokio::task::spawn_blocking(move || command.output()).await?.context("run a shell")?;
+            let done = shell.run(&cluster, line).await?;
             let said = String::from_utf8_lossy(&done.stdout);
             // A check says by its exit code whether all of its numbers may be called.
             let (verdict, code) = match promised(line) {
@@ -64,6 +79,28 @@ async fn the_tour_of_the_readme_works_twice() -> Result<()> {
             );
         }
     }
+    cluster.end().await
+}
+
+#[tokio::test]
+async fn the_example_that_dev_prints_works_in_any_folder() -> Result<()> {
+    let shell = Shell::new()?;
+    let cluster = Dev::start(&dnc()?, &shell.folder.path().join("data")).await?;
+    let example = until(READY_LIMIT, "the example", async || {
+        let printed = cluster.output()?;
+        let example = printed.split_once("try next:").and_then(|(_, rest)| rest.split_once("Ctrl-C"));
+        Ok(example.map(|(example, _)| example.to_owned()))
+    })
+    .await?;
+    let mut printed = String::new();
+    // A machine may lack curl.
+    for line in example.lines().map(str::trim).filter(|line| !line.starts_with("curl")) {
+        let done = shell.run(&cluster, line).await?;
+        let code = i32::from(line.starts_with("dnc check"));
+        ensure!(done.status.code() == Some(code), "{line}: {done:?}");
+        printed.push_str(&String::from_utf8_lossy(&done.stdout));
+    }
+    ensure!(printed.contains("LISTED") && printed.contains("CLEAR"), "{printed}");
     cluster.end().await
 }
 
