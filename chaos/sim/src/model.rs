@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 
 use crate::note;
 use crate::plan::Plan;
-use crate::router::{Said, Seen};
+use crate::router::{Seen, SeenVerdict};
 use crate::trace::Trace;
 
 /// The promises of one run.
@@ -158,7 +158,7 @@ impl Model {
             wrong.push(format!("{} numbers were asked, {} answered", numbers.len(), answer.len()));
         }
         for (number, seen) in numbers.iter().zip(answer) {
-            let judged = seen.verdict != Said::Unavailable;
+            let judged = seen.verdict != SeenVerdict::Unavailable;
             inner.counts.judged += u64::from(judged);
             inner.counts.unjudged += u64::from(!judged);
             if judged && let Some(lost) = inner.lost(*number, begun, seen) {
@@ -184,7 +184,7 @@ impl Model {
             let standing: BTreeSet<u128> = entries.filter(|(_, entry)| entry.stands()).map(|(id, _)| id.0).collect();
             let on_list = active.is_some_and(|(_, list)| list.numbers.contains(number));
             let shown: BTreeSet<u128> = seen.entries.iter().copied().collect();
-            let verdict = if standing.is_empty() && !on_list { Said::Clear } else { Said::Listed };
+            let verdict = if standing.is_empty() && !on_list { SeenVerdict::Clear } else { SeenVerdict::Listed };
             let versions: Vec<u64> = active.iter().map(|(version, _)| version.0).collect();
             if (seen.verdict, &shown, seen.on_list) != (verdict, &standing, on_list) {
                 wrong.push(format!(
@@ -246,7 +246,8 @@ impl Inner {
             acknowledged && entry.stands() && !seen.entries.contains(&id.0)
         });
         let (id, _) = owed?;
-        let what = if seen.verdict == Said::Clear { "a false CLEAR" } else { "a suppression that does not show" };
+        let what =
+            if seen.verdict == SeenVerdict::Clear { "a false CLEAR" } else { "a suppression that does not show" };
         Some(format!("{what}: {} was suppressed by {id} before the check began", number.to_u64()))
     }
 
@@ -257,7 +258,7 @@ impl Inner {
         let may_answer: Vec<(&VersionId, &List)> =
             self.lists.iter().filter(|(version, list)| list.called.is_some() && Some(**version) >= since).collect();
         let judged: Vec<(&PhoneNumber, &Seen)> =
-            numbers.iter().zip(answer).filter(|(_, seen)| seen.verdict != Said::Unavailable).collect();
+            numbers.iter().zip(answer).filter(|(_, seen)| seen.verdict != SeenVerdict::Unavailable).collect();
         let none_yet = since.is_none() && judged.iter().all(|(_, seen)| !seen.on_list && seen.versions.is_empty());
         let explains = |version: &VersionId, list: &List| {
             judged.iter().all(|(number, seen)| {
@@ -273,11 +274,11 @@ impl Inner {
     }
 }
 
-fn letter(said: Said) -> char {
-    match said {
-        Said::Clear => 'C',
-        Said::Listed => 'L',
-        Said::Uncovered => 'u',
-        Said::Unavailable => '?',
+fn letter(verdict: SeenVerdict) -> char {
+    match verdict {
+        SeenVerdict::Clear => 'C',
+        SeenVerdict::Listed => 'L',
+        SeenVerdict::Uncovered => 'u',
+        SeenVerdict::Unavailable => '?',
     }
 }

@@ -44,7 +44,7 @@ pub const LOADS: &str = "client/load";
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Seen {
     /// The verdict.
-    pub verdict: Said,
+    pub verdict: SeenVerdict,
     /// The versions of lists that speak for it.
     pub versions: Vec<u64>,
     /// Whether a list lists it.
@@ -55,7 +55,7 @@ pub struct Seen {
 
 /// A verdict on the wire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Said {
+pub enum SeenVerdict {
     /// It may be called.
     Clear,
     /// It is listed.
@@ -133,10 +133,10 @@ fn handler(reach: Reach) -> Handler {
 
 fn seen(judgement: &Judgement) -> Seen {
     let verdict = match judgement.verdict {
-        Verdict::Clear => Said::Clear,
-        Verdict::Listed => Said::Listed,
-        Verdict::Unknown(Cause::NotCovered | Cause::Stale | Cause::Restored) => Said::Uncovered,
-        Verdict::Unknown(Cause::Unavailable) => Said::Unavailable,
+        Verdict::Clear => SeenVerdict::Clear,
+        Verdict::Listed => SeenVerdict::Listed,
+        Verdict::Unknown(Cause::NotCovered | Cause::Stale | Cause::Restored) => SeenVerdict::Uncovered,
+        Verdict::Unknown(Cause::Unavailable) => SeenVerdict::Unavailable,
     };
     let mut versions: Vec<u64> = judgement.evidence.iter().filter_map(|e| Some(e.version?.0)).collect();
     versions.dedup();

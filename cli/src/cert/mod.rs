@@ -1,6 +1,6 @@
 //! `dnc cert`: makes what the processes of a cluster need to know each other, on any machine and without a cluster.
 //!
-//! A company that has a CA of its own needs none of this: its certificates name a process in a URI, as docs/security.md says.
+//! A company that has a CA of its own needs none of this: its certificates name a process in a URI, as docs/security/certificates.md says.
 //! [`files`] writes; what stands in a certificate is decided in `dnc_tls::issue`.
 
 pub mod files;

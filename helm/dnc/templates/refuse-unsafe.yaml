@@ -33,7 +33,7 @@
 {{- $known := first $authorities -}}{{- $shared := false -}}
 {{- range last $authorities }}{{ if has . $known }}{{ $shared = true }}{{ end }}{{ end -}}
 {{- if and $known (last $authorities) (not $shared) -}}
-{{- fail (printf "the Secrets %s and %s have no CA in common in ca.crt: no process would know the others while pods are replaced one by one. Change the CA in three steps (docs/security.md)" $before.ca $now.ca) -}}
+{{- fail (printf "the Secrets %s and %s have no CA in common in ca.crt: no process would know the others while pods are replaced one by one. Change the CA in three steps (docs/security/certificates.md)" $before.ca $now.ca) -}}
 {{- end -}}
 {{- end -}}
 {{- /* Processes that speak TLS alone and others that know none would not find each other while pods are replaced one by one. */ -}}

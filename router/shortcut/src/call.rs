@@ -15,7 +15,7 @@ pub struct Call {
     /// Its stream.
     pub stream: u32,
     /// What its headers say.
-    pub said: CallMetadata,
+    pub metadata: CallMetadata,
     /// Its message.
     pub request: Result<Request, BadMessage>,
 }
@@ -60,7 +60,7 @@ pub struct Opening {
     is_post: bool,
     is_grpc: bool,
     is_compressed: bool,
-    said: CallMetadata,
+    metadata: CallMetadata,
 }
 
 /// The answer to a call.
@@ -123,12 +123,12 @@ impl Opening {
             b":method" => self.is_post = value == b"POST",
             b"content-type" => self.is_grpc = value.starts_with(b"application/grpc"),
             b"grpc-encoding" => self.is_compressed = value != b"identity",
-            b"grpc-timeout" => self.said.timeout = std::str::from_utf8(value).ok().and_then(parse_timeout),
-            b"traceparent" => self.said.traceparent = Some(value.into()),
+            b"grpc-timeout" => self.metadata.timeout = std::str::from_utf8(value).ok().and_then(parse_timeout),
+            b"traceparent" => self.metadata.traceparent = Some(value.into()),
             // Of several the first one counts.
-            b"authorization" => _ = self.said.authorization.get_or_insert_with(|| value.into()),
-            _ if name == TENANT_KEY.as_bytes() => _ = self.said.tenant.get_or_insert_with(|| value.into()),
-            _ if name == REQUEST_ID_KEY.as_bytes() => _ = self.said.request_id.get_or_insert_with(|| value.into()),
+            b"authorization" => _ = self.metadata.authorization.get_or_insert_with(|| value.into()),
+            _ if name == TENANT_KEY.as_bytes() => _ = self.metadata.tenant.get_or_insert_with(|| value.into()),
+            _ if name == REQUEST_ID_KEY.as_bytes() => _ = self.metadata.request_id.get_or_insert_with(|| value.into()),
             _ => {}
         }
     }
@@ -136,7 +136,7 @@ impl Opening {
     /// What the headers say, if they open a call that is answered here.
     pub fn into_call(self) -> Option<(Method, CallMetadata)> {
         let method = self.method.filter(|_| self.is_post && self.is_grpc && !self.is_compressed)?;
-        Some((method, self.said))
+        Some((method, self.metadata))
     }
 }
 
@@ -172,7 +172,7 @@ mod tests {
 
     #[test]
     fn calls_that_are_answered_here_are_known_by_their_headers() {
-        let said = opening(&[
+        let metadata = opening(&[
             ("x-dnc-tenant", "acme"),
             ("x-dnc-tenant", "other"),
             ("grpc-timeout", "250m"),
@@ -186,7 +186,7 @@ mod tests {
             traceparent: Some((*b"00-1-2-01").into()),
             ..CallMetadata::default()
         };
-        assert_eq!(said, Some((Method::Check, expected)));
+        assert_eq!(metadata, Some((Method::Check, expected)));
         assert_eq!(opening(&[("grpc-encoding", "identity")]), Some((Method::Check, CallMetadata::default())));
         let packed = opening(&[(":path", "/dnc.v1.CheckService/PackedCheck")]);
         assert_eq!(packed, Some((Method::Packed, CallMetadata::default())));

@@ -57,12 +57,12 @@ impl Incoming {
     /// frame, and are to come again with the rest of it.
     pub fn sort<P>(
         &mut self,
-        said: &[u8],
+        bytes: &[u8],
         streams: &mut Streams,
         outgoing: &mut Outgoing<P>,
         calls: &mut Vec<Call>,
     ) -> usize {
-        let mut rest = said;
+        let mut rest = bytes;
         while !self.is_over {
             let passing;
             (passing, rest) = rest.split_at(self.passing.min(rest.len()));
@@ -89,7 +89,7 @@ impl Incoming {
             }
         }
         self.release(streams);
-        if self.is_over { said.len() } else { said.len() - rest.len() }
+        if self.is_over { bytes.len() } else { bytes.len() - rest.len() }
     }
 
     /// Lets go on what was held back on streams on which the server has said something since: it reads on there.
@@ -243,8 +243,8 @@ impl Incoming {
             streams.last = stream;
             let is_whole = !is_last && plain.len() <= MAX_PLAIN / 2;
             let call = opening.into_call().filter(|(method, _)| is_whole && streams.has_room(*method));
-            if let Some((method, said)) = call {
-                streams.ours.insert(stream, Ours::new(method, said));
+            if let Some((method, metadata)) = call {
+                streams.ours.insert(stream, Ours::new(method, metadata));
                 return Ok(());
             }
             streams.theirs.insert(stream, 0);

@@ -82,27 +82,27 @@ impl<P> Outgoing<P> {
     }
 
     /// Takes what the server says.
-    pub fn say(&mut self, mut said: &[u8], streams: &mut Streams) {
-        while !said.is_empty() {
+    pub fn say(&mut self, mut bytes: &[u8], streams: &mut Streams) {
+        while !bytes.is_empty() {
             if self.left == 0 {
                 let missing = HEAD - self.head.len();
-                let (some, rest) = said.split_at(missing.min(said.len()));
+                let (some, rest) = bytes.split_at(missing.min(bytes.len()));
                 self.head.extend_from_slice(some);
-                said = rest;
+                bytes = rest;
                 let Some(head) = Head::read(&self.head) else {
                     return;
                 };
                 self.head.clear();
                 self.begin(head, streams);
                 if head.kind == kind::GOAWAY {
-                    said = self.say_last(said, streams);
+                    bytes = self.say_last(bytes, streams);
                 }
             }
-            let (some, rest) = said.split_at(self.left.min(said.len()));
+            let (some, rest) = bytes.split_at(self.left.min(bytes.len()));
             let to = if self.is_held { &mut self.held } else { &mut self.ready };
             to.bytes.extend_from_slice(some);
             self.left -= some.len();
-            said = rest;
+            bytes = rest;
         }
     }
 
@@ -146,14 +146,14 @@ impl<P> Outgoing<P> {
     }
 
     /// The server names the last stream that it answers: those that are answered past it count, too. What follows that.
-    fn say_last<'a>(&mut self, said: &'a [u8], streams: &Streams) -> &'a [u8] {
-        match frame::number(said) {
+    fn say_last<'a>(&mut self, bytes: &'a [u8], streams: &Streams) -> &'a [u8] {
+        match frame::number(bytes) {
             Some(last) if last != NOT_YET && self.left >= 4 => {
                 self.ready.bytes.extend_from_slice(&last.max(streams.last).to_be_bytes());
                 self.left -= 4;
-                &said[4..]
+                &bytes[4..]
             }
-            _ => said,
+            _ => bytes,
         }
     }
 

@@ -37,7 +37,7 @@ pub struct Ours {
 /// A request of which something is still to come.
 struct Arriving {
     method: Method,
-    said: CallMetadata,
+    metadata: CallMetadata,
     /// None of it is kept any more if it was too long.
     body: Option<Vec<u8>>,
 }
@@ -58,8 +58,8 @@ impl Streams {
 
 impl Ours {
     /// Opened by its headers.
-    pub fn new(method: Method, said: CallMetadata) -> Ours {
-        Ours { arriving: Some(Arriving { method, said, body: Some(Vec::new()) }), room: 0 }
+    pub fn new(method: Method, metadata: CallMetadata) -> Ours {
+        Ours { arriving: Some(Arriving { method, metadata, body: Some(Vec::new()) }), room: 0 }
     }
 
     /// Whether the caller has said all that it wants to say.
@@ -69,7 +69,7 @@ impl Ours {
 
     /// Takes in what the caller says; the call, once it is whole or cannot become one.
     pub fn hear(&mut self, stream: u32, bytes: &[u8], is_last: bool) -> Option<Call> {
-        let Arriving { method, said, body } = self.arriving.as_mut()?;
+        let Arriving { method, metadata, body } = self.arriving.as_mut()?;
         let (method, max) = (*method, method.max_message());
         let request = match body {
             // Refused already.
@@ -85,7 +85,7 @@ impl Ours {
                 is_last.then(|| method.read(before))
             }
         };
-        let call = request.map(|request| Call { stream, said: std::mem::take(said), request });
+        let call = request.map(|request| Call { stream, metadata: std::mem::take(metadata), request });
         self.arriving.take_if(|_| is_last);
         call
     }

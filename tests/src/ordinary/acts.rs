@@ -9,7 +9,7 @@ use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use tonic::Status;
 
-use super::proof::Said;
+use super::proof::Entries;
 use super::truth::{SOURCES, Source, Truth, ago, all};
 use crate::grpc::{Router, Upload, into_registry};
 
@@ -23,7 +23,7 @@ pub struct Acts {
     client: Client,
     router: Router,
     /// What was acknowledged.
-    pub said: Said,
+    pub entries: Entries,
     /// How many acts were done, and how many were refused.
     pub done: (usize, usize),
 }
@@ -34,7 +34,7 @@ impl Acts {
     /// Acts of this seed on this cluster.
     pub fn new(truth: Truth, client: Client, router: Router) -> Self {
         let dice = StdRng::seed_from_u64(truth.seed);
-        Self { dice, truth, client, router, said: Said::default(), done: (0, 0) }
+        Self { dice, truth, client, router, entries: Entries::default(), done: (0, 0) }
     }
 
     /// Makes the registries, and loads a list of each area.
@@ -133,14 +133,14 @@ impl Acts {
         let added = status(self.client.add_suppression(request).await);
         if added.is_ok() {
             let scope = brand.map(|brand| brand.trim().to_lowercase());
-            self.said.opt_outs.entry(number).or_default().push(scope);
-            self.said.exempt.remove(&number);
+            self.entries.opt_outs.entry(number).or_default().push(scope);
+            self.entries.exempt.remove(&number);
         }
         ("opt-out".into(), added)
     }
 
     async fn take_back(&mut self, number: PhoneNumber) -> (String, Result<(), Status>) {
-        let known: Vec<PhoneNumber> = self.said.opt_outs.keys().copied().collect();
+        let known: Vec<PhoneNumber> = self.entries.opt_outs.keys().copied().collect();
         let number = known.choose(&mut self.dice).copied().unwrap_or(number);
         let request = v1::RemoveSuppressionRequest {
             phone_number: number.to_string(),
@@ -150,7 +150,7 @@ impl Acts {
         };
         let removed = status(self.client.remove_suppression(request).await);
         if removed.is_ok() {
-            self.said.opt_outs.remove(&number);
+            self.entries.opt_outs.remove(&number);
         }
         ("opt-out taken back".into(), removed)
     }
@@ -167,7 +167,7 @@ impl Acts {
         };
         let granted = status(self.client.grant_exemption(request).await);
         if granted.is_ok() {
-            self.said.exempt.insert(number, since);
+            self.entries.exempt.insert(number, since);
         }
         ("exemption".into(), granted)
     }

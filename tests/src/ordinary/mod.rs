@@ -10,5 +10,5 @@ mod proof;
 mod truth;
 
 pub use self::acts::Acts;
-pub use self::proof::{Said, proven};
+pub use self::proof::{Entries, proven};
 pub use self::truth::{SOURCES, Source, Truth, all};

@@ -15,7 +15,7 @@ const MAX_AGE: i32 = 31;
 
 /// What people said of numbers, as far as it was acknowledged.
 #[derive(Clone, Debug, Default)]
-pub struct Said {
+pub struct Entries {
     /// Opt-outs that stand: the brand that each is for, in small letters; all of them if it has none.
     pub opt_outs: BTreeMap<PhoneNumber, Vec<Option<String>>>,
     /// Numbers with an exemption that was granted after their last opt-out.
@@ -23,8 +23,8 @@ pub struct Said {
 }
 
 /// Refuses an answer of CLEAR that nothing proves: to a call for this brand, if one is named.
-pub fn proven(truth: Truth, said: &Said, number: PhoneNumber, brand: &str, answer: &CheckResponse) -> Result<()> {
-    let mut standing = said.opt_outs.get(&number).into_iter().flatten();
+pub fn proven(truth: Truth, entries: &Entries, number: PhoneNumber, brand: &str, answer: &CheckResponse) -> Result<()> {
+    let mut standing = entries.opt_outs.get(&number).into_iter().flatten();
     let holds = |scope: &Option<String>| brand.is_empty() || scope.as_ref().is_none_or(|scope| scope == brand);
     ensure!(!standing.any(holds), "its owner asked not to be called");
     for source in Source::of(number) {
@@ -35,7 +35,7 @@ pub fn proven(truth: Truth, said: &Said, number: PhoneNumber, brand: &str, answe
         let age = today().since(date)?.get_days();
         ensure!(age <= MAX_AGE, "the list of {} is of {date}", source.registry);
         if truth.holds(source, number, date) {
-            let exempt = evidence.lifted && said.exempt.contains_key(&number);
+            let exempt = evidence.lifted && entries.exempt.contains_key(&number);
             ensure!(exempt, "{} held it on {date}, and the answer says otherwise", source.registry);
         }
     }

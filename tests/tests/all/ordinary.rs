@@ -56,7 +56,7 @@ async fn judge(client: &Client, truth: Truth, people: &Acts, when: &str) -> Resu
         let request = v1::BulkCheckRequest { items, brand: brand.into(), ..v1::BulkCheckRequest::default() };
         let answer = client.bulk_check(request).await?;
         for (number, answer) in all().into_iter().zip(&answer.results).filter(|(_, answer)| answer.may_call) {
-            let proof = proven(truth, &people.said, number, &brand.to_lowercase(), answer);
+            let proof = proven(truth, &people.entries, number, &brand.to_lowercase(), answer);
             proof.with_context(|| format!("{number} is CLEAR for brand {brand:?} {when}"))?;
             clear += 1;
         }

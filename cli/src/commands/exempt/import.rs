@@ -14,7 +14,7 @@ use tokio::task::spawn_blocking;
 
 use super::Ground;
 use super::replace::{self, LeftOut};
-use super::rows::{self, ReadOptions, Row, Said};
+use super::rows::{self, Contents, ReadOptions, Row};
 use crate::args::{Caller, Output};
 use crate::commands::encryption::refuse_encrypted;
 use crate::commands::suppress::IN_PART;
@@ -92,7 +92,7 @@ impl Import {
             self.file.clone(),
             ReadOptions { usual: usual.clone(), ignored: self.ignore_column.clone(), only, today, begins },
         );
-        let Said { rows, ended: over } = spawn_blocking(move || rows::read(&file, &asked)).await??;
+        let Contents { rows, ended: over } = spawn_blocking(move || rows::read(&file, &asked)).await??;
         if over > 0 {
             output::note(format_args!("{} rows have ended: they count as not named", output::thousands(over)));
         }

@@ -31,7 +31,7 @@ pub struct Row {
 }
 
 /// What a file says.
-pub struct Said {
+pub struct Contents {
     /// One for each number, ground and source.
     pub rows: Vec<Row>,
     /// How many were left out since their time is over.
@@ -66,7 +66,7 @@ enum Column {
 }
 
 /// Reads a whole file, or says what is wrong with it.
-pub fn read(path: &Path, asked: &ReadOptions) -> Result<Said> {
+pub fn read(path: &Path, asked: &ReadOptions) -> Result<Contents> {
     let file = File::open(path).with_context(|| format!("read {}", path.display()))?;
     let name = path.file_name().map_or_else(String::new, |name| name.to_string_lossy().into_owned());
     let (mut header, mut rows, mut bad, mut named) = (None, Vec::new(), 0_u64, Vec::new());
@@ -94,7 +94,7 @@ pub fn read(path: &Path, asked: &ReadOptions) -> Result<Said> {
     let all = latest(rows)?;
     let (over, rows): (Vec<Row>, Vec<Row>) = all.into_iter().partition(|row| row.has_ended);
     ensure!(!rows.is_empty(), "the file names nobody");
-    Ok(Said { rows, ended: over.len() as u64 })
+    Ok(Contents { rows, ended: over.len() as u64 })
 }
 
 /// Of several days for one number, ground and source the latest, as the cluster keeps them.

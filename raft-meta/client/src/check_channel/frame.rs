@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn who_speaks_version_1_alone_opens_a_lane_as_the_first_release_did() {
+    fn who_speaks_version_1_alone_opens_a_check_channel_as_the_first_release_did() {
         let bytes = opening(1, 1).encode();
         assert_eq!((&bytes[..4], bytes.len()), (&b"dnc\x01"[..], 28));
     }

@@ -84,7 +84,7 @@ async fn each_question_gets_its_own_answer_however_many_come_at_a_time() {
 }
 
 #[tokio::test]
-async fn a_lane_for_another_node_or_cluster_is_refused() {
+async fn a_check_channel_for_another_node_or_cluster_is_refused() {
     let stop = CancellationToken::new();
     let (address, _others) = node(Echo::default(), &stop).await;
     for (cluster, node) in [(CLUSTER, NODE + 1), (CLUSTER + 1, NODE)] {
@@ -95,7 +95,7 @@ async fn a_lane_for_another_node_or_cluster_is_refused() {
 }
 
 #[tokio::test]
-async fn a_lane_goes_by_a_version_that_both_ends_speak_or_is_refused() {
+async fn a_check_channel_goes_by_a_version_that_both_ends_speak_or_is_refused() {
     let stop = CancellationToken::new();
     let (address, _others) = node(Echo::default(), &stop).await;
     for (oldest, newest, taken) in [(1, 1, Some(1)), (1, 9, Some(1)), (8, 9, None)] {
@@ -120,7 +120,7 @@ async fn a_lane_goes_by_a_version_that_both_ends_speak_or_is_refused() {
 }
 
 #[tokio::test]
-async fn a_lane_on_which_nothing_comes_is_given_up_and_opened_anew() {
+async fn a_check_channel_on_which_nothing_comes_is_given_up_and_opened_anew() {
     let stop = CancellationToken::new();
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let (address, _others) = node(Echo { hangs: Arc::new(AtomicUsize::new(cores)) }, &stop).await;
@@ -139,7 +139,7 @@ async fn a_lane_on_which_nothing_comes_is_given_up_and_opened_anew() {
 }
 
 #[tokio::test]
-async fn when_a_node_stops_lanes_end_and_another_one_can_take_its_address() {
+async fn when_a_node_stops_check_channels_end_and_another_one_can_take_its_address() {
     let stop = CancellationToken::new();
     let (address, _others) = node(Echo::default(), &stop).await;
     let channel = CheckChannel::new(&address, CLUSTER, NODE, Tls::clear());
@@ -156,7 +156,7 @@ async fn when_a_node_stops_lanes_end_and_another_one_can_take_its_address() {
 }
 
 #[tokio::test]
-async fn a_lane_that_is_opened_by_half_holds_up_no_node_that_stops() {
+async fn a_check_channel_that_is_opened_by_half_holds_up_no_node_that_stops() {
     let stop = CancellationToken::new();
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("bound");

@@ -77,7 +77,7 @@ const KNOWN: [(&str, &str); 61] = [
 /// The fields that a caller refers to by an index: those that everybody knows, and those that it said before.
 pub struct Table {
     /// The last one first.
-    said: VecDeque<Field>,
+    dynamic: VecDeque<Field>,
     /// What they take.
     size: usize,
     /// What they may take.
@@ -95,7 +95,7 @@ struct Field {
 impl Table {
     /// Nothing said yet.
     pub fn new() -> Table {
-        Table { said: VecDeque::new(), size: 0, limit: MAX_SIZE }
+        Table { dynamic: VecDeque::new(), size: 0, limit: MAX_SIZE }
     }
 
     /// Name and value of the field that an index stands for.
@@ -103,7 +103,7 @@ impl Table {
         let at = index.checked_sub(1).ok_or(Damaged)?;
         match KNOWN.get(at) {
             Some((name, value)) => Ok((name.as_bytes(), value.as_bytes())),
-            None => self.said.get(at - KNOWN.len()).map(|field| field.text.split_at(field.name)).ok_or(Damaged),
+            None => self.dynamic.get(at - KNOWN.len()).map(|field| field.text.split_at(field.name)).ok_or(Damaged),
         }
     }
 
@@ -114,7 +114,7 @@ impl Table {
         self.make_room(field.size());
         if field.size() <= self.limit {
             self.size += field.size();
-            self.said.push_front(field);
+            self.dynamic.push_front(field);
         }
     }
 
@@ -130,7 +130,7 @@ impl Table {
 
     fn make_room(&mut self, size: usize) {
         while self.size + size > self.limit
-            && let Some(oldest) = self.said.pop_back()
+            && let Some(oldest) = self.dynamic.pop_back()
         {
             self.size -= oldest.size();
         }

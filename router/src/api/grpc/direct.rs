@@ -50,8 +50,8 @@ impl Judge for ShortcutHandler {
 
     fn judge(&self, calls: Vec<Call>) -> BoxStream<'static, Vec<Answer<Permit>>> {
         let (mut refused, mut singles, mut judged) = (Vec::new(), Vec::new(), Vec::new());
-        for Call { stream, said, request } in calls {
-            let taken = self.admit(stream, &said).and_then(|call| {
+        for Call { stream, metadata, request } in calls {
+            let taken = self.admit(stream, &metadata).and_then(|call| {
                 match request.map_err(|why| status(&why))? {
                     Request::Check(request) => singles.push(Single::read(call, request, self.state.checks.deadline())?),
                     Request::Packed(request) => {
@@ -62,7 +62,7 @@ impl Judge for ShortcutHandler {
                 Ok(())
             });
             refused.extend(taken.err().map(|why| {
-                let told = Err(Box::new(named_error(why, &caller::request_id(said.request_id.as_deref()))));
+                let told = Err(Box::new(named_error(why, &caller::request_id(metadata.request_id.as_deref()))));
                 Answer { stream, told, _permit: None }
             }));
         }
@@ -73,24 +73,25 @@ impl Judge for ShortcutHandler {
 
 impl ShortcutHandler {
     #[allow(clippy::result_large_err)] // tonic's own error type.
-    fn admit(&self, stream: u32, said: &CallMetadata) -> Result<Admitted, Status> {
-        let session = self.enter(said).map_err(|why| status(&why))?;
-        let tenant = session.as_ref().and_then(Session::tenant).map(HeaderValue::as_bytes).or(said.tenant.as_deref());
+    fn admit(&self, stream: u32, metadata: &CallMetadata) -> Result<Admitted, Status> {
+        let session = self.enter(metadata).map_err(|why| status(&why))?;
+        let tenant =
+            session.as_ref().and_then(Session::tenant).map(HeaderValue::as_bytes).or(metadata.tenant.as_deref());
         let permit = self.state.admission.request(tenant).map_err(|why| status(&why))?;
         let tenant = caller::tenant(&self.state.cluster.known(), tenant).map_err(|why| status(&why))?;
-        let request_id = caller::request_id(said.request_id.as_deref());
-        let time = caller::time_for(said.timeout, self.state.checks.deadline());
-        let parent = Parent::named(said.traceparent.as_deref());
+        let request_id = caller::request_id(metadata.request_id.as_deref());
+        let time = caller::time_for(metadata.timeout, self.state.checks.deadline());
+        let parent = Parent::named(metadata.traceparent.as_deref());
         Ok(Admitted { stream, tenant, request_id, time, permit, session, parent })
     }
 
-    fn enter(&self, said: &CallMetadata) -> Result<Option<Session>, Refused> {
+    fn enter(&self, metadata: &CallMetadata) -> Result<Option<Session>, Refused> {
         let authentication = &self.state.authentication;
         if authentication.is_off() {
             return Ok(None);
         }
-        let key = said.authorization.as_deref().map(bearer);
-        authentication.enter(&self.peer, ("POST", doors::CHECK), key, said.tenant.as_deref())
+        let key = metadata.authorization.as_deref().map(bearer);
+        authentication.enter(&self.peer, ("POST", doors::CHECK), key, metadata.tenant.as_deref())
     }
 }
 

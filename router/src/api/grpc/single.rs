@@ -152,7 +152,7 @@ mod tests {
             correlation_id: stream.to_string(),
             ..v1::CheckRequest::default()
         };
-        Call { stream, said: CallMetadata::default(), request: Ok(Request::Check(request)) }
+        Call { stream, metadata: CallMetadata::default(), request: Ok(Request::Check(request)) }
     }
 
     async fn all(direct: &ShortcutHandler, calls: Vec<Call>) -> Vec<Answer<Permit>> {
@@ -201,8 +201,8 @@ mod tests {
         let branded =
             v1::CheckRequest { phone_number: "2015550101".into(), brand: "acme".into(), ..v1::CheckRequest::default() };
         calls[1].request = Ok(Request::Check(branded));
-        calls[2].said.timeout = Some(Duration::from_millis(9));
-        calls[3].said.timeout = Some(Duration::from_micros(8_999));
+        calls[2].metadata.timeout = Some(Duration::from_millis(9));
+        calls[3].metadata.timeout = Some(Duration::from_micros(8_999));
         judged(&direct(&fake), calls).await;
         let mut sizes: Vec<usize> = fake.asked().iter().map(Vec::len).collect();
         sizes.sort_unstable();
