@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use prost_reflect::DescriptorPool;
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    const FILES: [&str; 16] = [
+    const FILES: [&str; 17] = [
         "dnc/v1/check.proto",
         "dnc/v1/registry.proto",
         "dnc/v1/versions.proto",
@@ -17,6 +17,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "dnc/v1/tenant.proto",
         "dnc/v1/rule.proto",
         "dnc/v1/key.proto",
+        "dnc/v1/audit.proto",
         "dnc/v1/report.proto",
         "dnc/v1/sync.proto",
         "dnc/v1/cluster.proto",
@@ -38,6 +39,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .bytes(".dnc.v1.ImportRequest.chunk")
         .btree_map(".dnc.v1.ComplianceReport")
         .btree_map(".dnc.v1.Stats")
+        .btree_map(".dnc.v1.AuditReport")
+        .btree_map(".dnc.v1.AuditRecord")
         .btree_map(".dnc.internal.v1.SuppressionDetails")
         // They hold secrets, which must not be printed: see `src/secret.rs`.
         .skip_debug([".dnc.v1.RegistrySettings", ".dnc.v1.CreatedKey", ".dnc.internal.v1.JoinRequest"]);

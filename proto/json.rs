@@ -45,6 +45,19 @@ const SHOWN: &[&str] = &[
     "Period",
     "ComplianceReport",
     "DayCounts",
+    "AuditReport",
+    "Violation",
+    "ListUse",
+    "OptOutReport",
+    "Safeguard",
+    "AuditStatus",
+    "AuditPolicy",
+    "SearchAuditResponse as AuditRecords",
+    "AuditRecord",
+    "AuditVerification",
+    "AuditGap",
+    "EraseAuditResponse as ErasedRecords",
+    "ReportCallsResponse as RecordedCalls",
     "SuppressionCounts",
     "SyncShown as ReportedSync",
     "ListAge",
@@ -134,6 +147,10 @@ const READ: &[&str] = &[
     "BulkGrantExemptionsRequest as NewExemptions",
     "BulkRevokeExemptionsRequest as ExemptionRevocations",
     "NamedExemption",
+    "SetAuditPolicyRequest as AuditPolicyChange",
+    "EraseAuditRequest as RecordsToErase",
+    "ReportCallsRequest as MadeCalls",
+    "MadeCall",
 ];
 
 /// Fields that a body must give.
@@ -169,6 +186,10 @@ const NEEDED: &[&str] = &[
     "BulkRevokeExemptionsRequest.reason",
     "NamedExemption.phone_number",
     "NamedExemption.exemption_id",
+    "EraseAuditRequest.phone_number",
+    "ReportCallsRequest.calls",
+    "MadeCall.phone_number",
+    "MadeCall.called_at",
 ];
 
 /// Attributes, and the messages and fields that have them.
@@ -185,6 +206,7 @@ const ATTRIBUTES: &[(&str, &[&str])] = &[
             "Stats.filter",
             "Filters.total",
             "BackupResult.backup",
+            "AuditStatus.policy",
         ],
     ),
     // Null where it is empty or 0.
@@ -206,6 +228,12 @@ const ATTRIBUTES: &[(&str, &[&str])] = &[
             "AreaChange.area",
             "SearchSuppressionsResponse.cursor",
             "SearchExemptionsResponse.cursor",
+            "SearchAuditResponse.cursor",
+            "AuditPolicy.hold",
+            "AuditStatus.public_key",
+            "AuditStatus.archived_at",
+            "AuditStatus.problem",
+            "Violation.check_record",
         ],
     ),
     // The same, read back.
@@ -251,6 +279,22 @@ const ATTRIBUTES: &[(&str, &[&str])] = &[
             "Suppression.removal",
             "Exemption.removal",
             "Rule.examples",
+            "ComplianceReport.audit",
+            "AuditRecord.phone_number",
+            "AuditRecord.verdict",
+            "AuditRecord.unknown_cause",
+            "AuditRecord.reasons",
+            "AuditRecord.evidence",
+            "AuditRecord.call_id",
+            "AuditRecord.checked_by",
+            "AuditRecord.brand",
+            "AuditRecord.campaign",
+            "AuditRecord.key",
+            "AuditRecord.router",
+            "AuditRecord.api",
+            "AuditRecord.latency_us",
+            "AuditRecord.revision",
+            "AuditRecord.details",
         ],
     ),
     // In the path instead of the body, or shown elsewhere.
@@ -297,7 +341,12 @@ const ATTRIBUTES: &[(&str, &[&str])] = &[
     (r#"#[schema(pattern = "^(listed|not_listed|not_covered|unavailable)$")]"#, &["LookupResponse.here"]),
     (r#"#[schema(pattern = "^(consumer|company)$")]"#, &["Suppression.origin"]),
     (r#"#[schema(pattern = "^(consumer|company)?$")]"#, &["AddSuppressionRequest.origin"]),
-    (r#"#[schema(pattern = "^(opt_out|exemption|past|list|rule|backup|disk)$")]"#, &["ErasureRest.kind"]),
+    (r#"#[schema(pattern = "^(opt_out|exemption|past|list|rule|audit|backup|disk)$")]"#, &["ErasureRest.kind"]),
+    (r#"#[schema(pattern = "^(off|best_effort|strict)$")]"#, &["AuditPolicy.recording"]),
+    (r#"#[schema(pattern = "^(off|best_effort|strict)?$")]"#, &["SetAuditPolicyRequest.recording"]),
+    (r#"#[schema(pattern = "^(silent|dropped|lost)$")]"#, &["AuditGap.cause"]),
+    (r#"#[schema(pattern = "^(unchecked|listed|unknown|opted_out|stale)$")]"#, &["Violation.kind"]),
+    (r#"#[schema(pattern = "^(met|not_met|no_evidence)$")]"#, &["Safeguard.state"]),
     (r#"#[schema(pattern = "^(purchase|inquiry|consent)$")]"#, &["Exemption.ground", "GrantExemptionRequest.ground"]),
     // Texts, and how long they may be.
     (
@@ -310,6 +359,8 @@ const ATTRIBUTES: &[(&str, &[&str])] = &[
             "Exemption.granted_at",
             "Removal.removed_at",
             "VerifySuppressionResponse.last_verified_at",
+            "AuditRecord.at",
+            "MadeCall.called_at",
         ],
     ),
     (
@@ -346,6 +397,8 @@ const ATTRIBUTES: &[(&str, &[&str])] = &[
             "AreaCoverage.list_date",
             "Exemption.since",
             "GrantExemptionRequest.since",
+            "EraseAuditRequest.first_day",
+            "EraseAuditRequest.last_day",
         ],
     ),
     (
@@ -356,6 +409,8 @@ const ATTRIBUTES: &[(&str, &[&str])] = &[
             "EraseNumberRequest.phone_number",
             "GrantExemptionRequest.phone_number",
             "NamedExemption.phone_number",
+            "EraseAuditRequest.phone_number",
+            "MadeCall.phone_number",
         ],
     ),
     (
@@ -386,6 +441,10 @@ const ATTRIBUTES: &[(&str, &[&str])] = &[
             "AddSuppressionRequest.added_by",
             "BulkRemoveSuppressionsRequest.removed_by",
             "BulkRevokeExemptionsRequest.revoked_by",
+            "MadeCall.call_id",
+            "MadeCall.brand",
+            "MadeCall.campaign",
+            "SetAuditPolicyRequest.hold",
         ],
     ),
     (
@@ -416,10 +475,23 @@ const ATTRIBUTES: &[(&str, &[&str])] = &[
     ("#[schema(maximum = 3_162_240_000_u64)]", &["CreateKeyRequest.expires_in", "RotateKeyRequest.expires_in"]),
     ("#[schema(maximum = 31_622_400_u64)]", &["RotateKeyRequest.overlap"]),
     ("#[schema(maximum = 1_000_000_000)]", &["CreateKeyRequest.numbers_per_s"]),
+    (
+        "#[schema(maximum = 36_500)]",
+        &[
+            "SetAuditPolicyRequest.keep_checks_days",
+            "SetAuditPolicyRequest.keep_changes_days",
+            "SetAuditPolicyRequest.keep_calls_days",
+        ],
+    ),
     // Lists, and how long they may be.
     (
         "#[schema(min_items = 1, max_items = 10_000)]",
-        &["BulkAddSuppressionsRequest.items", "BulkGrantExemptionsRequest.items", "BulkRevokeExemptionsRequest.items"],
+        &[
+            "BulkAddSuppressionsRequest.items",
+            "BulkGrantExemptionsRequest.items",
+            "BulkRevokeExemptionsRequest.items",
+            "ReportCallsRequest.calls",
+        ],
     ),
     (
         "#[schema(value_type = Vec<crate::json::PhoneText>, min_items = 1, max_items = 10_000)]",

@@ -36,7 +36,9 @@ pub enum Command {
     ///
     /// Exit code 0: done. 1: done in part; what was not is named. 2: not done.
     Suppress(crate::commands::suppress::SuppressArgs),
-    /// Show what was checked in a period, and how old the lists are.
+    /// The audit log: find the records of checks, changes and calls; prove, verify and export them.
+    Audit(crate::commands::audit::AuditArgs),
+    /// Show what was checked in a period, which calls had no fitting check, and how old the lists were.
     Report(crate::commands::report::Report),
     /// Show what is held now, and what was checked today.
     Stats(crate::commands::report::StatsArgs),

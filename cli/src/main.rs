@@ -18,6 +18,7 @@ mod output;
 mod panics;
 mod recorder;
 mod roles;
+mod secret_key;
 mod shutdown;
 mod telemetry;
 mod vitals;
@@ -68,6 +69,7 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Import(asked) => commands::import::run(asked).await,
         Command::Registry(asked) => commands::registry::run(asked).await,
         Command::Suppress(asked) => commands::suppress::run(asked).await,
+        Command::Audit(asked) => commands::audit::run(asked).await,
         Command::Report(asked) => commands::report::report(asked).await,
         Command::Stats(asked) => commands::report::stats(asked).await,
         Command::Rule(asked) => commands::rule::run(asked).await,

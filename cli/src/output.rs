@@ -49,6 +49,13 @@ pub fn table(head: &[&str], rows: &[Vec<String>]) -> Result<()> {
     Ok(())
 }
 
+/// Lines up names and their values.
+pub fn fields<'a>(fields: impl IntoIterator<Item = (&'a str, String)>) -> Result<()> {
+    let fields: Vec<_> = fields.into_iter().collect();
+    let width = fields.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
+    fields.iter().try_for_each(|(name, value)| line(format_args!("{name:width$}  {value}")))
+}
+
 /// 1234567 as `1,234,567`.
 pub fn thousands(count: u64) -> String {
     let digits = count.to_string();

@@ -8,11 +8,13 @@ pub(crate) mod alike;
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
+use crate::audit::Actor;
 use crate::block::{Block, BlockId};
 use crate::counts::Counts;
 use crate::erasure::Erased;
 use crate::exemption::Exemption;
-use crate::ids::{RegistryId, RequestId, TenantId, VersionId};
+use crate::ids::{Position, RegistryId, RequestId, TenantId, VersionId};
+use crate::journal::LogHead;
 use crate::number::PhoneNumber;
 use crate::record::Record;
 use crate::suppression::{Removal, Suppression};
@@ -207,6 +209,29 @@ pub enum ShardCommand {
         /// Say what would be erased, and change nothing.
         dry_run: bool,
     },
+    /// Another command, whose changes of opt-outs and exemptions go into the journal. Whoever looks at what a command does looks at
+    /// [`ShardCommand::bare`].
+    Audited {
+        /// Who gives it.
+        by: Actor,
+        /// The command.
+        command: Box<ShardCommand>,
+    },
+    /// Puts records of a router into the journal.
+    Record {
+        /// The records.
+        #[serde(with = "serde_bytes")]
+        batch: Vec<u8>,
+        /// They are refused if the journal holds so many bytes already.
+        room: u64,
+    },
+    /// Deletes the beginning of the journal: it is in the archive.
+    Trim {
+        /// The last entry that is.
+        through: Position,
+    },
+    /// Replaces the head of the audit log, unless somebody else has done so since it was read.
+    SetLogHead(LogHead),
 }
 
 /// The complete content of a range of blocks, as far as they belong to the shard: a block in the range that is not named is empty.
@@ -402,6 +427,54 @@ pub enum ShardRefusal {
     /// An exemption of several that says less than the one that stands.
     #[error("an exemption from the same source and for the same ground rests on {0}, a later day: it stands as it was")]
     Later(Date),
+    /// Nobody archives what waits here.
+    #[error("the journal is full: its records wait for the archive of the audit log")]
+    JournalFull,
+    /// A head of the audit log that was made from an earlier one.
+    #[error("another router has added to the audit log meanwhile")]
+    Overtaken,
+}
+
+// === impl ShardCommand ===
+
+impl ShardCommand {
+    /// What it does, and who gives it if it says so.
+    pub fn bare(self) -> (Option<Actor>, ShardCommand) {
+        match self {
+            ShardCommand::Audited { by, command } => (Some(by), command.bare().1),
+            command => (None, command),
+        }
+    }
+
+    /// Whether it can change an opt-out or an exemption, and so leaves records in the audit log.
+    pub fn is_recorded(&self) -> bool {
+        match self {
+            ShardCommand::Suppress(_)
+            | ShardCommand::SuppressMany { .. }
+            | ShardCommand::Release { .. }
+            | ShardCommand::Verify { .. }
+            | ShardCommand::Grant { .. }
+            | ShardCommand::Revoke { .. }
+            | ShardCommand::GrantMany { .. }
+            | ShardCommand::RevokeMany { .. }
+            | ShardCommand::Sweep { .. }
+            | ShardCommand::Restore { .. }
+            | ShardCommand::Erase { .. } => true,
+            ShardCommand::Count { .. }
+            | ShardCommand::Stage { .. }
+            | ShardCommand::Amend { .. }
+            | ShardCommand::Seal { .. }
+            | ShardCommand::Drop { .. }
+            | ShardCommand::Prune { .. }
+            | ShardCommand::Barrier { .. }
+            | ShardCommand::Claim { .. }
+            | ShardCommand::Unclaim { .. }
+            | ShardCommand::Audited { .. }
+            | ShardCommand::Record { .. }
+            | ShardCommand::Trim { .. }
+            | ShardCommand::SetLogHead(_) => false,
+        }
+    }
 }
 
 // === impl Changed ===

@@ -8,6 +8,7 @@
 
 pub mod access;
 pub mod area;
+pub mod audit;
 pub mod bits;
 pub mod block;
 pub mod catalog;
@@ -18,6 +19,7 @@ pub mod erasure;
 pub mod exemption;
 pub mod generate;
 pub mod ids;
+pub mod journal;
 pub mod listfile;
 pub mod log_key;
 pub mod moving;

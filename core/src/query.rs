@@ -10,6 +10,7 @@ use crate::block::{Block, BlockId};
 use crate::counts::Counts;
 use crate::exemption::{Exemption, Ground};
 use crate::ids::{RegistryId, TenantId, VersionId};
+use crate::journal::{JournalPage, LogHead};
 use crate::number::PhoneNumber;
 use crate::record::{Record, Table};
 use crate::suppression::{Removal, Suppression};
@@ -59,6 +60,10 @@ pub enum ShardQuery {
         /// The first block that may be among them.
         from: BlockId,
     },
+    /// The beginning of the journal.
+    Journal,
+    /// The head of the audit log.
+    LogHead,
 }
 
 /// Which exemptions.
@@ -186,6 +191,10 @@ pub enum ShardAnswer {
         /// The block to go on from; none at the end.
         next: Option<BlockId>,
     },
+    /// The beginning of the journal.
+    Journal(JournalPage),
+    /// The head of the audit log.
+    LogHead(LogHead),
 }
 
 /// One suppression in an answer.

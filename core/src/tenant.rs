@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::all::Tenants;
 use crate::area::Area;
+use crate::audit::Policy;
 use crate::ids::{RegistryId, TenantId};
 
 /// The tenant that is meant where none is named. It exists from the founding on.
@@ -27,6 +28,9 @@ pub struct Tenant {
     pub terms: Terms,
     /// Counts the changes: an update names the edition that it was made from.
     pub edition: u64,
+    /// How its records in the audit log are made and kept.
+    #[serde(default, skip_serializing_if = "Policy::is_default")]
+    pub audit: Policy,
 }
 
 /// What a tenant holds and what it requires.
@@ -63,6 +67,15 @@ pub struct Requires {
     pub federal: bool,
     /// These registries, each for numbers in some areas.
     pub registries: BTreeMap<RegistryId, AreaSet>,
+}
+
+// === impl Tenant ===
+
+impl Tenant {
+    /// One that was just made.
+    pub fn new(id: TenantId, name: &str, terms: Terms) -> Tenant {
+        Tenant { id, name: name.into(), terms, edition: 1, audit: Policy::default() }
+    }
 }
 
 // === impl Terms ===

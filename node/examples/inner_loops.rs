@@ -110,9 +110,7 @@ fn view() -> View {
             &Settings::default(),
             Some(ActiveVersion { id: VersionId(1), coverage: Coverage::Everywhere(source) }),
         )],
-        tenants: [Tenant { id: DEFAULT_TENANT_ID, name: "default".into(), terms: Terms::everything(), edition: 1 }]
-            .into_iter()
-            .collect(),
+        tenants: [Tenant::new(DEFAULT_TENANT_ID, "default", Terms::everything())].into_iter().collect(),
         rules: Default::default(),
         unconfirmed: false,
     }

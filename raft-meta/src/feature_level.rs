@@ -20,19 +20,23 @@ const TICK: Duration = Duration::from_secs(1);
 /// All must have been heard to know it for so long: the routers of a voter that was started again come back meanwhile.
 const SETTLED: Duration = Duration::from_secs(5);
 
-/// Raises the level whenever this voter leads; for ever.
-pub(crate) async fn run(group: &Group, published: &PublishedCatalog, service: &Service) {
-    let mut known_since: Option<Instant> = None;
+/// Raises the level whenever this voter leads; for ever. Members that all run in this process need no time to be heard.
+pub(crate) async fn run(group: &Group, published: &PublishedCatalog, service: &Service, is_one_process: bool) {
+    let settled = if is_one_process { Duration::ZERO } else { SETTLED };
+    let mut known: Option<(u32, Instant)> = None;
     loop {
         sleep(TICK).await;
-        let next = next(&published.catalog()).filter(|_| group.is_leader());
-        let Some(next) = wait_for_all(next, service).await else {
-            known_since = None;
-            continue;
+        let next = || next(&published.catalog()).filter(|_| group.is_leader());
+        let common = match next() {
+            Some(_) => service.seen().await.ok().and_then(|told| common_level(&told)),
+            None => None,
         };
-        if known_since.get_or_insert_with(Instant::now).elapsed() >= SETTLED {
-            propose(group, &Change::RaiseLevel { to: next }).await;
-            known_since = None;
+        known = common.map(|level| known.filter(|(before, _)| *before == level).unwrap_or((level, Instant::now())));
+        let Some((common, _)) = known.filter(|(_, since)| since.elapsed() >= settled) else { continue };
+        for to in published.catalog().level + 1..=common {
+            if next() == Some(to) {
+                propose(group, &Change::RaiseLevel { to }).await;
+            }
         }
     }
 }
@@ -43,17 +47,12 @@ fn next(catalog: &Catalog) -> Option<u32> {
     catalog.next_level().filter(|next| is_placed && *next <= LEVEL)
 }
 
-async fn wait_for_all(next: Option<u32>, service: &Service) -> Option<u32> {
-    let next = next?;
-    service.seen().await.is_ok_and(|told| all_know(&told, next)).then_some(next)
-}
-
-/// Whether all voters and routers know a level. A voter that does not answer says nothing, and one that does not belong to the
+/// The newest level that all voters and routers know. A voter that does not answer says nothing, and one that does not belong to the
 /// group is not asked: it looks at the level before it joins.
-fn all_know(told: &wire::VotersResponse, level: u32) -> bool {
+fn common_level(told: &wire::VotersResponse) -> Option<u32> {
     let voters = told.members().map(|voter| &voter.runs);
     let routers = told.routers.iter().map(|router| &router.runs);
-    voters.chain(routers).all(|runs| runs.as_ref().is_some_and(|runs| runs.level >= level))
+    voters.chain(routers).map(|runs| runs.as_ref().map(|runs| runs.level)).min().flatten()
 }
 
 #[cfg(test)]
@@ -66,12 +65,12 @@ mod tests {
         let voter = |level| wire::VoterSeen { runs: level, ..wire::VoterSeen::default() };
         let router = |level| wire::Router { runs: runs(level), ..wire::Router::default() };
         let told = |voters, routers| wire::VotersResponse { voters, routers, ..wire::VotersResponse::default() };
-        assert!(all_know(&told(vec![voter(runs(1)), voter(runs(2))], vec![router(1)]), 1));
-        assert!(!all_know(&told(vec![voter(runs(1)), voter(None)], vec![router(1)]), 1));
+        assert_eq!(common_level(&told(vec![voter(runs(1)), voter(runs(2))], vec![router(1)])), Some(1));
+        assert_eq!(common_level(&told(vec![voter(runs(1)), voter(None)], vec![router(1)])), None);
         for state in [wire::VoterState::New, wire::VoterState::Outside] {
             let outside = wire::VoterSeen { state: state.into(), ..voter(runs(0)) };
-            assert!(all_know(&told(vec![voter(runs(1)), outside], vec![]), 1));
+            assert_eq!(common_level(&told(vec![voter(runs(1)), outside], vec![])), Some(1));
         }
-        assert!(!all_know(&told(vec![voter(runs(1))], vec![router(1), router(0)]), 1));
+        assert_eq!(common_level(&told(vec![voter(runs(1))], vec![router(1), router(0)])), Some(0));
     }
 }

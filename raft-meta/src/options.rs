@@ -49,6 +49,9 @@ pub struct Options {
     /// Whether it serves whoever reaches it, and that is meant. Others are told.
     #[serde(skip)]
     pub is_open: bool,
+    /// Whether all members of the cluster run in this process, and so are of this release.
+    #[serde(skip)]
+    pub is_one_process: bool,
 }
 
 /// One voter and where it listens; as text `id=host:port/host:port`, the service first, then raft.
@@ -136,6 +139,7 @@ impl Options {
             disk: default_disk(),
             raft: HostOptions::default(),
             is_open: false,
+            is_one_process: false,
         }
     }
 

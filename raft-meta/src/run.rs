@@ -332,7 +332,7 @@ impl Voting<'_> {
             let seat = LocalVoter { group: &group, published: &published };
             let (dial, care) = (nodes::tcp(self.tls), self.options.care());
             let founds = reconcile::run(&group, &published, &founding);
-            let raises = feature_level::run(&group, &published, self.service);
+            let raises = feature_level::run(&group, &published, self.service, self.options.is_one_process);
             tokio::join!(founds, rebalancer::run(&seat, &dial, care), voters::run(&group), raises);
             Ok(())
         };

@@ -326,7 +326,7 @@ fn now_ms() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| u64::try_from(since.as_millis()).unwrap_or(0))
 }
 
-/// What is no change must not reach the log: it would stop every replica that applies it.
+/// What a proposal would do. What is no change must not reach the log: it would stop every replica that applies it.
 fn read_change(encoded: &[u8]) -> Result<Change, Status> {
     if encoded.len() > MAX_CHANGE_BYTES {
         return Err(Status::invalid_argument(format!(
@@ -334,7 +334,7 @@ fn read_change(encoded: &[u8]) -> Result<Change, Status> {
             encoded.len()
         )));
     }
-    match codec::decode(encoded) {
+    match codec::decode(encoded).map(|change: Change| change.bare().1) {
         Err(error) => Err(Status::invalid_argument(format!("not a change: {error}"))),
         // Its cluster id must be the one that the voters agreed on.
         Ok(Change::Found(_)) => Err(Status::invalid_argument("a cluster is founded by its own meta group")),

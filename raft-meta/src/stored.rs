@@ -1,10 +1,11 @@
-//! How the catalog lies in the group's state: tenants, rules and API keys apart, for there are thousands of them, and a change is to
+//! How the catalog lies in the group's state: tenants, rules, API keys and records apart, for there are thousands of them, and a change is to
 //! write what it changed. The rest is written as a whole.
 //!
 //! | key | value |
 //! | --- | --- |
 //! | `catalog/`, part | the catalog without what lies apart, cut into parts |
 //! | `tenant/`, `rule/`, `key/`, number or id | one of them |
+//! | `waiting/`, revision | a change that waits for the archive of the audit log |
 //! | `restoring/tenant/`, `restoring/rule/`, number or id | one that a restore has brought, until all count |
 //!
 //! Release 0.1 wrote all into `catalog/`. That is read, and put apart by the next change.
@@ -15,6 +16,7 @@ use std::sync::Arc;
 
 use dnc_consensus::{Keyspace, MachineError, Transition};
 use dnc_core::access::{KeyId, KeyRecord};
+use dnc_core::audit::Waiting;
 use dnc_core::catalog::{Catalog, Restoring};
 use dnc_core::codec;
 use dnc_core::ids::{RequestId, TenantId};
@@ -28,6 +30,7 @@ const CATALOG: &[u8] = b"catalog/";
 const TENANTS: &[u8] = b"tenant/";
 const RULES: &[u8] = b"rule/";
 const KEYS: &[u8] = b"key/";
+const WAITING: &[u8] = b"waiting/";
 const RESTORING_TENANTS: &[u8] = b"restoring/tenant/";
 const RESTORING_RULES: &[u8] = b"restoring/rule/";
 /// One pair of the state has a limit of its own.
@@ -88,6 +91,12 @@ impl Key for KeyId {
     }
 }
 
+impl Key for u64 {
+    fn bytes(self) -> Vec<u8> {
+        self.to_be_bytes().to_vec()
+    }
+}
+
 // === impl Layout ===
 
 impl Layout {
@@ -108,6 +117,7 @@ impl Layout {
         let mut bytes = read(state, TENANTS, |tenant| catalog.tenants.insert(tenant))?;
         bytes += read(state, RULES, |rule: Rule| drop(catalog.rules.insert(rule.id, Arc::new(rule))))?;
         bytes += read(state, KEYS, |key: KeyRecord| drop(catalog.keys.all.insert(key.id, Arc::new(key))))?;
+        bytes += read(state, WAITING, |one: Waiting| drop(catalog.audit.waiting.insert(one.revision, Arc::new(one))))?;
         if let Some(restoring) = &mut catalog.restoring {
             bytes += read(state, RESTORING_TENANTS, |tenant| restoring.tenants.insert(tenant))?;
             bytes += read(state, RESTORING_RULES, |rule: Rule| drop(restoring.rules.insert(rule.id, Arc::new(rule))))?;
@@ -121,7 +131,9 @@ impl Layout {
         let (tenants, rules, keys) = (take(&mut after.tenants), take(&mut after.rules), take(&mut after.keys.all));
         let brought =
             after.restoring.as_mut().map(|restoring| (take(&mut restoring.tenants), take(&mut restoring.rules)));
+        let waiting = take(&mut after.audit.waiting);
         let rest = codec::encode(after);
+        after.audit.waiting = waiting;
         (after.tenants, after.rules, after.keys.all) = (tenants, rules, keys);
         if let (Some(restoring), Some(brought)) = (&mut after.restoring, brought) {
             (restoring.tenants, restoring.rules) = brought;
@@ -133,6 +145,7 @@ impl Layout {
         compare(TENANTS, before.tenants.by_id(), after.tenants.by_id(), &mut entries, &mut bytes);
         compare(RULES, &before.rules, &after.rules, &mut entries, &mut bytes);
         compare(KEYS, &before.keys.all, &after.keys.all, &mut entries, &mut bytes);
+        compare(WAITING, &before.audit.waiting, &after.audit.waiting, &mut entries, &mut bytes);
         let none = Restoring::new(RequestId(0));
         let [before, after] = [before, after].map(|catalog| catalog.restoring.as_deref().unwrap_or(&none));
         compare(RESTORING_TENANTS, before.tenants.by_id(), after.tenants.by_id(), &mut entries, &mut bytes);

@@ -1,8 +1,10 @@
 //! Who asks, under which ids, and how long they wait.
 
 use dnc_proto::REQUEST_ID_KEY;
+use std::sync::Arc;
 use std::time::Duration;
 
+use dnc_audit::Asked;
 use dnc_core::ids::TenantId;
 use dnc_core::log_key::LogKey;
 use dnc_core::tenant::{DEFAULT_TENANT, DEFAULT_TENANT_ID};
@@ -15,6 +17,7 @@ use tokio::time::Instant;
 use tonic::metadata::MetadataMap;
 use uuid::Uuid;
 
+use crate::authentication::Session;
 use crate::telemetry::Api;
 
 /// The least that is kept back from a caller's own time-out, so that the answer still travels.
@@ -33,6 +36,8 @@ pub struct Caller {
     pub checked_by: String,
     /// For which tenant, and about which call.
     pub asker: Asker,
+    /// Their key, as the audit log names it.
+    pub key: Option<Arc<str>>,
 }
 
 /// A tenant's name that no tenant has.
@@ -70,7 +75,17 @@ impl Caller {
     ) -> Result<Self, Invalid> {
         Invalid::limit("call_id", &call_id, MAX_ID_BYTES)?;
         Invalid::limit("checked_by", &checked_by, MAX_ID_BYTES)?;
-        Ok(Self { api, request_id, call_id, checked_by, asker })
+        Ok(Self { api, request_id, call_id, checked_by, asker, key: None })
+    }
+
+    /// The same caller, with the key that they have shown.
+    pub fn of(self, session: Option<&Session>) -> Self {
+        Self { key: session.map(|session| Arc::clone(session.name())), ..self }
+    }
+
+    /// What a record says of them.
+    pub fn asked(&self) -> Asked<'_> {
+        Asked { key: self.key.as_deref().unwrap_or(""), call_id: &self.call_id, checked_by: &self.checked_by }
     }
 
     /// Whether anybody looks at who asks: whether [`Caller::span`] makes a span.

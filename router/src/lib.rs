@@ -5,7 +5,8 @@
 //!
 //! This crate is the doors (`api`), who may pass them (`authentication`), what is taken in at once (`admission`), and the wiring: [`run`] starts it and reads like a table of
 //! contents. What happens behind the doors is in crates of its own: `dnc_read` takes numbers to verdicts, `dnc_lists` loads lists,
-//! `dnc_optouts` keeps opt-outs, exemptions and rules, `dnc_admin` is for the cluster's operators. [`client`] is the other end: what a
+//! `dnc_optouts` keeps opt-outs, exemptions and rules, `dnc_audit` the audit log,
+//! `dnc_admin` is for the cluster's operators. [`client`] is the other end: what a
 //! caller uses.
 
 mod admission;
@@ -25,6 +26,7 @@ mod telemetry;
 mod testing;
 
 pub use dnc_admin::keys::generate as generate_api_key;
+pub use dnc_audit::AuditOptions;
 pub use dnc_client as client;
 pub use dnc_lists::import::{ImportOptions, ready};
 pub use dnc_lists::secrets::random_secret_key;

@@ -8,6 +8,7 @@ use http::Uri;
 use serde::{Deserialize, Serialize};
 
 use dnc_admin::backup::BackupOptions;
+use dnc_audit::AuditOptions;
 use dnc_lists::import::ImportOptions;
 use dnc_lists::schedule::BadSchedule;
 use dnc_lists::sync::SyncOptions;
@@ -76,6 +77,8 @@ pub struct Options {
     pub sync: SyncOptions,
     /// Backups that are made by schedule.
     pub backup: BackupOptions,
+    /// The audit log.
+    pub audit: AuditOptions,
 }
 
 /// Where a page comes from, as browsers say it: scheme, host, and port unless it is the scheme's own.
@@ -188,6 +191,7 @@ impl Default for Options {
             import: ImportOptions::default(),
             sync: SyncOptions::default(),
             backup: BackupOptions::default(),
+            audit: AuditOptions::default(),
         }
     }
 }
@@ -233,7 +237,7 @@ impl Options {
             ("import.stage_s", import.stage_s, 7 * 24 * 3_600),
             ("import.limit_s", import.limit_s, 7 * 24 * 3_600),
         ];
-        for (name, value, max) in bounds.into_iter().chain(self.sync.bounds()) {
+        for (name, value, max) in bounds.into_iter().chain(self.sync.bounds()).chain(self.audit.bounds()) {
             if value == 0 {
                 return Err(BadOptions::Zero(name));
             }

@@ -10,10 +10,10 @@ use dnc_lists::secrets::{BadKey, Secrets};
 use dnc_lists::sync;
 use dnc_meta_client::{CatalogCache, MetaClient, NotOne};
 use dnc_optouts::{rules, sweep};
-use dnc_read::clock;
 use dnc_read::cluster::SharedCluster;
 use dnc_read::cluster::can_answer;
 use dnc_read::route::{ReadPolicy, ShardClient, gossip};
+use dnc_read::{actor, clock};
 use dnc_tls::Tls;
 use futures::future::BoxFuture;
 use tokio::net::TcpListener;
@@ -34,8 +34,10 @@ use crate::telemetry;
 
 /// Time for what is under way to end when the router stops.
 const SHUTDOWN: Duration = Duration::from_secs(5);
-/// Time for what was counted to be written when the router stops.
+/// Time for what was counted and recorded to be written when the router stops.
 const LAST_COUNTS: Duration = Duration::from_secs(2);
+/// A router that has the archive of the audit log is ready once that is open, or after so long: an upgrade may hold it back.
+const AUDIT_OPENS: Duration = Duration::from_secs(20);
 /// A router that does not answer by then says why; and again after each longer while.
 const NOT_READY_AFTER: Duration = Duration::from_secs(10);
 const NOT_READY_AGAIN: Duration = Duration::from_secs(60);
@@ -66,6 +68,9 @@ pub enum Error {
     /// The keys that tokens are signed with cannot be read.
     #[error("read the settings of tokens (jwt.jwks)")]
     Jwks(#[from] BadJwks),
+    /// The settings of the audit log make no archive.
+    #[error("read the settings of the audit log")]
+    Audit(#[from] dnc_audit::Error),
     /// The folder for the files of imports cannot be made.
     #[error("make the spool folder {}", .0.display())]
     Spool(PathBuf, #[source] io::Error),
@@ -133,7 +138,8 @@ async fn run_on(
     let known_at = (options.meta.clone(), options.nodes.clone());
     let (head, age) = (options.header_read(), options.max_connection_age());
     let state = State::new(cluster.clone(), Arc::new(options), serving.clone());
-    let state = state.with_secrets(secrets).open_to(admin_key, tokens);
+    let state = state.with_secrets(secrets).open_to(admin_key, tokens).with_archive()?;
+    actor::name_router(grpc_listener.local_addr().map_or(0, |address| address.port()));
     let address = grpc_listener.local_addr().map_or_else(|_| "unnamed".into(), |address| address.to_string());
     let state = state.on_router(&address);
     meta.set_router(&address, || clock::process().off_ms());
@@ -145,6 +151,10 @@ async fn run_on(
     background.spawn(gossip::seed(meta, cache.clone(), seeds, serving.clone()));
     background.spawn(sweep::run(cluster.clone(), clock::process(), serving.clone()));
     background.spawn(state.counting.clone().run(cluster.clone(), serving.clone()));
+    background.spawn(state.audit.clone().keep_archiving());
+    // It outlasts the servers: a strict check that is under way waits for it.
+    let mut recording = JoinSet::new();
+    recording.spawn(state.audit.recorder().clone().run());
     background.spawn(rules::count(cache.clone(), serving.clone()));
     background.spawn(state.imports.clone().keep_pruning(serving.clone()));
     background.spawn(state.syncs.clone().follow_schedules());
@@ -154,7 +164,7 @@ async fn run_on(
         background.spawn(keys.follow(serving.clone()));
     }
     background.spawn(say_why_not(cache.clone(), ready.subscribe(), known_at, serving.clone()));
-    background.spawn(tell_ready(cache, ready, health, serving.clone()));
+    background.spawn(tell_ready(cache, state.audit.has_archive(), ready, health, serving.clone()));
 
     servers.spawn(serve_grpc(grpc_listener, tls.clone(), services, state.clone(), serving.clone()));
     let app = rest::router(state.clone(), metrics);
@@ -176,8 +186,14 @@ async fn run_on(
     if tokio::time::timeout_at(deadline, ended).await.is_err() {
         warn!(limit = ?SHUTDOWN, "requests were under way at the end");
     }
-    if !state.counting.write(&cluster, Instant::now() + LAST_COUNTS).await {
+    recording.abort_all();
+    let last = Instant::now() + LAST_COUNTS;
+    let (counted, recorded) = tokio::join!(state.counting.write(&cluster, last), state.audit.recorder().finish(last));
+    if !counted {
         warn!("what was counted last could not be written");
+    }
+    if !recorded {
+        warn!("what was recorded last could not be written: the audit log will name a gap");
     }
     match failed {
         Some(Ok(outcome)) => outcome,
@@ -218,7 +234,13 @@ async fn say_why_not(
 }
 
 /// Tells whoever started the router, and health, once it can answer; and when it stops, or the cluster has gone on without it.
-async fn tell_ready(cache: CatalogCache, ready: watch::Sender<bool>, health: HealthReporter, stop: CancellationToken) {
+async fn tell_ready(
+    cache: CatalogCache,
+    archives: bool,
+    ready: watch::Sender<bool>,
+    health: HealthReporter,
+    stop: CancellationToken,
+) {
     grpc::report(&health, false).await;
     let mut revisions = cache.subscribe();
     loop {
@@ -234,6 +256,12 @@ async fn tell_ready(cache: CatalogCache, ready: watch::Sender<bool>, health: Hea
     // Until then nothing is judged.
     if stop.run_until_cancelled(clock::process().is_set()).await.is_none() {
         return;
+    }
+    let opens = cache.wait_for(AUDIT_OPENS, |catalog| !archives || catalog.audit.log.is_some());
+    match stop.run_until_cancelled(opens).await {
+        Some(Ok(_)) => {}
+        Some(Err(_)) => warn!("the audit log is not open yet: checks leave no records until it is"),
+        None => return,
     }
     grpc::report(&health, true).await;
     ready.send_replace(true);

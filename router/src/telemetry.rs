@@ -119,6 +119,7 @@ pub fn describe() {
     dnc_lists::telemetry::describe();
     dnc_optouts::telemetry::describe();
     dnc_admin::telemetry::describe();
+    dnc_audit::telemetry::describe();
     metrics::describe_counter!("dnc_checks_total", "numbers checked, by verdict and API");
     metrics::describe_histogram!(
         "dnc_check_duration_seconds",

@@ -8,8 +8,13 @@ use std::process::ExitCode;
 use anyhow::{Context, Result, anyhow, ensure};
 use dnc_admin::backup::seal::{MAGIC, Opener, Sealer};
 use dnc_lists::keyring::Keyring;
+use serde_json::json;
+use tonic::Streaming;
 
+use super::bar;
 use super::whole::Whole;
+use crate::args::Output;
+use crate::output;
 
 /// What every export is sealed as, in the place of a backup's path: it opens under any file name.
 const EXPORT: &str = "export";
@@ -72,6 +77,22 @@ impl ExportWriter {
         match &mut self.sealer {
             Some(sealer) => self.out.write(&sealer.seal(piece)),
             None => self.out.write(piece),
+        }
+    }
+
+    /// Writes all that a router sends, and says where it is.
+    pub async fn receive<T>(mut self, mut pieces: Streaming<T>, chunk: fn(T) -> Vec<u8>, how: Output) -> Result<()> {
+        let (bar, mut bytes) = (bar::unknown(), 0);
+        while let Some(piece) = pieces.message().await.context("the export is not whole")?.map(chunk) {
+            self.write(&piece)?;
+            bytes += piece.len() as u64;
+            bar.set_position(bytes);
+        }
+        bar.finish_and_clear();
+        let Some(path) = self.finish()? else { return Ok(()) };
+        match how {
+            Output::Json => output::json(&json!({ "file": path.display().to_string(), "bytes": bytes })),
+            Output::Text => output::line(format_args!("{}: {} bytes", path.display(), output::thousands(bytes))),
         }
     }
 

@@ -1,13 +1,18 @@
 //! `dnc report` and `dnc stats`: what was checked, and what is held.
 
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::{Context, Result};
-use dnc_proto::v1::{ComplianceReport, ComplianceRequest, ListAge, ListStats, Stats, StatsRequest, SyncShown};
+use dnc_audit::html;
+use dnc_proto::v1::{
+    AuditReport, ComplianceReport, ComplianceRequest, ListAge, ListStats, Stats, StatsRequest, SyncShown,
+};
 use jiff::civil::Date;
 use jiff::{Span, Timestamp, tz::TimeZone};
 
-use super::explain;
+use super::whole::Whole;
+use super::{explain, plain};
 use crate::args::{Caller, Output};
 use crate::output::{self, thousands};
 
@@ -26,6 +31,12 @@ pub struct Report {
     /// All tenants together. Only the default tenant may ask so.
     #[arg(long)]
     all_tenants: bool,
+    /// Write it as one HTML page that prints well.
+    #[arg(long, value_name = "FILE")]
+    html: Option<PathBuf>,
+    /// How long the records of the audit log may be read, seconds.
+    #[arg(long, value_name = "SECONDS", default_value_t = 600)]
+    audit_time_s: u32,
     #[command(flatten)]
     caller: Caller,
 }
@@ -47,9 +58,18 @@ pub async fn report(asked: Report) -> Result<ExitCode> {
         Some(first) => first,
         None => last.checked_sub(Span::new().days(DAYS - 1)).context("a first day before the last one")?,
     };
-    let request =
-        ComplianceRequest { start_date: first.to_string(), end_date: last.to_string(), all_tenants: asked.all_tenants };
+    let request = ComplianceRequest {
+        start_date: first.to_string(),
+        end_date: last.to_string(),
+        all_tenants: asked.all_tenants,
+        audit_time_s: asked.audit_time_s,
+    };
     let report = super::client(&asked.caller)?.compliance(request).await.map_err(explain).context("make the report")?;
+    if let Some(file) = &asked.html {
+        let mut page = Whole::create(Some(file.clone()))?;
+        page.write(html::page(&report).as_bytes())?;
+        page.finish()?;
+    }
     match asked.caller.output {
         Output::Json => output::json(&report)?,
         Output::Text => show_report(&report)?,
@@ -104,6 +124,20 @@ fn show_report(report: &ComplianceReport) -> Result<()> {
         output::line("")?;
         let rows: Vec<Vec<String>> = report.sync_history.iter().map(sync_row).collect();
         output::table(&["SYNC", "BY", "STARTED", "STATUS", "ADDED", "REMOVED", "MESSAGE"], &rows)?;
+    }
+    report.audit.as_ref().map_or(Ok(()), show_audit)
+}
+
+fn show_audit(audit: &AuditReport) -> Result<()> {
+    if !audit.note.is_empty() {
+        output::note(format_args!("\naudit log: {}", audit.note));
+    }
+    for table in html::tables(audit) {
+        output::line(format_args!("\n{}", table.title))?;
+        let head: Vec<String> = table.head.iter().map(|name| name.to_uppercase()).collect();
+        let rows: Vec<Vec<String>> =
+            table.rows.iter().map(|row| row.iter().map(|cell| plain(cell)).collect()).collect();
+        output::table(&head.iter().map(String::as_str).collect::<Vec<_>>(), &rows)?;
     }
     Ok(())
 }

@@ -27,6 +27,7 @@ try next:
   dnc check 201-555-0100 201-555-0123
   curl http://{http}/api/v1/dnc/check/2015550100
   dnc suppress add 201-555-0123 --reason \"asked by phone\" --added-by me
+  dnc audit history 201-555-0123
 
 Ctrl-C stops it; the data stays."
     )

@@ -8,6 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow, bail};
 use dnc_consensus::Disk;
 use dnc_meta::owner::{self, Owner};
+use dnc_router::AuditOptions;
 use dnc_tls::Tls;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -16,6 +17,7 @@ use tracing::warn;
 
 use crate::listen::{Bound, bind_loopback};
 use crate::recorder::Metrics;
+use crate::secret_key;
 
 const VOTERS: u64 = 3;
 const NODES: u64 = 3;
@@ -25,6 +27,8 @@ pub struct Cluster {
     parts: JoinSet<(String, Result<()>)>,
     ready: Vec<(String, watch::Receiver<bool>)>,
     stop: CancellationToken,
+    /// Stops voters and nodes, once the router has given them its last counts and records.
+    after_router: CancellationToken,
 }
 
 /// Sockets of a voter or a node.
@@ -38,12 +42,18 @@ impl Cluster {
     /// others at each start, and the parts tell each other.
     pub fn start(
         folder: &Path,
+        is_audited: bool,
         grpc: TcpListener,
         http: TcpListener,
         metrics: Metrics,
         stop: &CancellationToken,
     ) -> Result<Self> {
-        let mut cluster = Self { parts: JoinSet::new(), ready: Vec::new(), stop: stop.clone() };
+        let mut cluster = Self {
+            parts: JoinSet::new(),
+            ready: Vec::new(),
+            stop: stop.clone(),
+            after_router: CancellationToken::new(),
+        };
         let sockets = (1..=VOTERS).map(|id| Ok((id, Sockets::bind()?))).collect::<Result<Vec<_>>>()?;
         let meta: Vec<String> = sockets.iter().map(|(_, sockets)| sockets.service.address.to_string()).collect();
         let voters: Vec<dnc_meta::Voter> = sockets.iter().map(|(id, sockets)| sockets.voter(*id)).collect();
@@ -51,7 +61,8 @@ impl Cluster {
         for (id, Sockets { service, raft }) in sockets {
             let folder = part_folder(folder, &format!("meta-{id}"))?;
             owner::check(&folder, Owner::Voter(id))?;
-            let options = dnc_meta::Options::new(id, folder, voters.clone());
+            let options =
+                dnc_meta::Options { is_one_process: true, ..dnc_meta::Options::new(id, folder, voters.clone()) };
             let listeners =
                 dnc_meta::Listeners { service: service.listener, raft: raft.listener, tls: Tls::clear(), issuer: None };
             cluster.part(format!("meta voter {id}"), |ready, stop| async move {
@@ -87,11 +98,14 @@ impl Cluster {
         let options = dnc_router::Options {
             meta,
             spool_dir: part_folder(folder, "spool")?,
-            secret_key_file: super::secret_key::file(folder)?,
+            secret_key_file: secret_key::file(folder, "secret.key")?,
+            audit: if is_audited { audit(folder)? } else { AuditOptions::default() },
             ..dnc_router::Options::default()
         };
         let listeners = dnc_router::Listeners { grpc, http, tls: Tls::clear() };
-        cluster.part("router".into(), |ready, stop| async move {
+        let (stop, then_the_others) = (stop.clone(), cluster.after_router.clone().drop_guard());
+        cluster.part("router".into(), |ready, _| async move {
+            let _then_the_others = then_the_others;
             Ok(dnc_router::run(options, listeners, metrics, ready, stop).await?)
         });
         Ok(cluster)
@@ -139,7 +153,7 @@ impl Cluster {
     {
         let (ready, is_ready) = watch::channel(false);
         self.ready.push((name.clone(), is_ready));
-        let work = run(ready, self.stop.clone());
+        let work = run(ready, self.after_router.clone());
         self.parts.spawn(async move { (name, work.await) });
     }
 }
@@ -148,6 +162,7 @@ impl Drop for Cluster {
     fn drop(&mut self) {
         // Also when it did not get ready: whoever still runs is to end.
         self.stop.cancel();
+        self.after_router.cancel();
     }
 }
 
@@ -166,6 +181,20 @@ fn early(ended: Ended) -> Result<()> {
 fn failure(ended: Ended) -> Result<()> {
     let (name, done) = ended.context("a part of the cluster panicked")?;
     done.with_context(|| format!("stop {name}"))
+}
+
+/// An audit log with its archive and its key in the data folder.
+fn audit(folder: &Path) -> Result<AuditOptions> {
+    let archive = part_folder(folder, "audit")?.canonicalize().context("find the archive's folder")?;
+    let escaped = |byte: &u8| {
+        if byte.is_ascii_alphanumeric() || *byte == b'/' { char::from(*byte).into() } else { format!("%{byte:02X}") }
+    };
+    let path: String = archive.as_os_str().as_encoded_bytes().iter().map(escaped).collect();
+    Ok(AuditOptions {
+        place: format!("file://{path}"),
+        key_file: secret_key::file(folder, "audit.key")?,
+        ..AuditOptions::default()
+    })
 }
 
 fn part_folder(parent: &Path, name: &str) -> Result<std::path::PathBuf> {

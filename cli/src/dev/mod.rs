@@ -7,7 +7,6 @@
 mod allocations;
 mod banner;
 mod cluster;
-mod secret_key;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -49,6 +48,9 @@ pub struct Flags {
     /// Start although others than this machine reach it, without TLS and without keys.
     #[arg(long, env = "DNC_INSECURE")]
     insecure: bool,
+    /// Keep no audit log. Where one is open already, `dnc audit close` closes it.
+    #[arg(long, env = "DNC_NO_AUDIT")]
+    no_audit: bool,
 }
 
 /// Runs the cluster until a signal ends it.
@@ -78,7 +80,8 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
     output::line("starting three meta voters, three nodes and a router")?;
 
     let work = async {
-        let mut cluster = Cluster::start(&flags.data_dir, grpc.listener, http.listener, metrics, &stop)?;
+        let mut cluster =
+            Cluster::start(&flags.data_dir, !flags.no_audit, grpc.listener, http.listener, metrics, &stop)?;
         match cluster.ready(READY_LIMIT).await {
             Ok(true) => output::line(banner)?,
             Ok(false) => {}

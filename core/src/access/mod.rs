@@ -214,6 +214,14 @@ impl Principal {
     }
 }
 
+impl fmt::Display for Principal {
+    /// As the audit log names them. A key and its successor have one name, so the id is with it.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.name)?;
+        self.key.map_or(Ok(()), |id| write!(f, " {id}"))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

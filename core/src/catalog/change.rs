@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Duty, Founding, Move, Purpose, Refusal, RestorePart, Restored, ShardMap, Survivor};
 use crate::access::{KeyId, KeyRecord};
+use crate::audit::{Actor, Policy};
 use crate::ids::{NodeId, RegistryId, RequestId, TenantId, VersionId};
 use crate::registry::{Claim, Content, RegistryKind, Settings, SyncRecord};
 use crate::release::Release;
@@ -290,6 +291,34 @@ pub enum Change {
         /// Now, milliseconds since 1970.
         now_ms: u64,
     },
+    /// Another change, and who makes it. Whoever looks at what a change does looks at [`Change::bare`].
+    Audited {
+        /// Who.
+        by: Actor,
+        /// What.
+        change: Box<Change>,
+    },
+    /// From here on checks and changes are recorded.
+    OpenAudit {
+        /// The public key of the log that they go to.
+        key: String,
+    },
+    /// From here on they are not, until a log is opened again.
+    CloseAudit,
+    /// The records of changes up to a revision are in the archive.
+    Archived {
+        /// The revision.
+        through: u64,
+    },
+    /// Changes how a tenant's records are made and kept.
+    SetAuditPolicy {
+        /// Which.
+        tenant: TenantId,
+        /// The edition that this was made from.
+        edition: u64,
+        /// All of it.
+        policy: Policy,
+    },
 }
 
 /// A registry to be added.
@@ -305,6 +334,36 @@ pub struct NewRegistry {
     pub settings: Settings,
     /// Now, milliseconds since 1970.
     pub now_ms: u64,
+}
+
+// === impl Change ===
+
+impl Change {
+    /// What it does, and who makes it if it says so.
+    pub fn bare(self) -> (Option<Actor>, Change) {
+        match self {
+            Change::Audited { by, change } => (Some(by), change.bare().1),
+            change => (None, change),
+        }
+    }
+
+    /// Whether it leaves a record in the audit log. Steps on the way to a change that does, and housekeeping, do not.
+    pub fn is_recorded(&self) -> bool {
+        !matches!(
+            self,
+            Change::Read
+                | Change::BeginVersion { .. }
+                | Change::SealVersion { .. }
+                | Change::Summon { .. }
+                | Change::Discard { .. }
+                | Change::Forget { .. }
+                | Change::ClaimSync { .. }
+                | Change::ScheduleSync { .. }
+                | Change::RestorePart { .. }
+                | Change::OpenAudit { .. }
+                | Change::Archived { .. }
+        )
+    }
 }
 
 // === impl NewRegistry ===

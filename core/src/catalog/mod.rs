@@ -22,6 +22,7 @@ pub use self::recoveries::{Lineage, Recoveries, Recovery, Survivor};
 pub use self::refusal::Refusal;
 pub use self::restore::{RestorePart, Restored, Restoring};
 use crate::access::Keys;
+use crate::audit::Audit;
 use crate::ids::{NodeId, RegistryId, RequestId, ShardId, VersionId};
 use crate::registry::Registry;
 use crate::release::Release;
@@ -76,6 +77,9 @@ pub struct Catalog {
     /// The API keys of callers.
     #[serde(default)]
     pub keys: Keys,
+    /// The audit log.
+    #[serde(default, skip_serializing_if = "Audit::is_empty")]
+    pub audit: Audit,
 }
 
 /// What is settled once, when a cluster is founded.

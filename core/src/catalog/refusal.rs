@@ -203,6 +203,15 @@ pub enum Refusal {
     /// There is nothing to confirm.
     #[error("this cluster was not restored from a backup")]
     NotRestored,
+    /// Records have nowhere to go.
+    #[error("no audit log is open: give a router `audit.place` and `audit.key_file`")]
+    NoLog,
+    /// A cluster has one at a time.
+    #[error("another audit log is open")]
+    OtherLog,
+    /// A change that could not be recorded is not made.
+    #[error("too many changes wait for the archive of the audit log, and nothing was changed: see `dnc audit status`")]
+    ArchiveBehind,
 }
 
 // === impl Refusal ===

@@ -113,7 +113,7 @@ mod tests {
     use crate::tenant::Terms;
 
     fn tenant(id: u32, name: &str) -> Tenant {
-        Tenant { id: TenantId(id), name: name.into(), terms: Terms::everything(), edition: 1 }
+        Tenant::new(TenantId(id), name, Terms::everything())
     }
 
     #[test]

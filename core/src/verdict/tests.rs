@@ -53,7 +53,7 @@ fn view() -> View {
 }
 
 fn tenants(default: Terms, other: Terms) -> Tenants {
-    let tenant = |id, name: &str, terms| Tenant { id, name: name.into(), terms, edition: 1 };
+    let tenant = |id, name: &str, terms| Tenant::new(id, name, terms);
     [tenant(DEFAULT_TENANT_ID, "default", default), tenant(OTHER_TENANT, "other", other)].into_iter().collect()
 }
 

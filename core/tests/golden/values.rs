@@ -180,7 +180,7 @@ fn terms() -> Terms {
 }
 
 fn tenant() -> Tenant {
-    Tenant { id: TENANT, name: "acme".into(), terms: terms(), edition: 4 }
+    Tenant { edition: 4, ..Tenant::new(TENANT, "acme", terms()) }
 }
 
 fn rule(id: u128, pattern: Pattern) -> Rule {

@@ -21,7 +21,8 @@ impl Service {
     /// A status means: surely not written. What may have been written is an outcome of its own.
     pub(super) async fn propose(&self, request: wire::ShardWriteRequest) -> Result<wire::ShardWriteResponse, Status> {
         // What is in the log must be readable by all replicas, or they stop.
-        let command = codec::decode::<ShardCommand>(&request.command)
+        let (_, command) = codec::decode::<ShardCommand>(&request.command)
+            .map(ShardCommand::bare)
             .map_err(|error| Status::invalid_argument(format!("not a shard command: {error}")))?;
         let shard = ShardId(request.shard);
         let replica = self.replica_of(shard, request.generation)?;

@@ -4,14 +4,17 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use dnc_consensus::{Keyspace, MachineError, Transition};
+use dnc_core::audit::Actor;
 use dnc_core::codec;
 use dnc_core::exemption::Exemption;
-use dnc_core::ids::{RegistryId, TenantId};
+use dnc_core::ids::{RegistryId, RequestId, TenantId};
+use dnc_core::journal::Event;
 use dnc_core::number::PhoneNumber;
 use dnc_core::suppression::{Removal, Suppression};
 
 use super::ShardError;
 use super::bundles::{Attributes, MAX_AT_ONCE, MAX_MEMBERS, Members, common};
+use super::journal::{self, Notes};
 use super::keys::{self, BundleId, EntryName, ExemptionName, LiveKey};
 use super::live_index::{Change, Effect};
 use super::loaded::Loaded;
@@ -36,13 +39,15 @@ pub struct Draft<'d, 't> {
     standing: Vec<PhoneNumber>,
     /// Numbers for which something was removed or ended.
     past: Vec<PhoneNumber>,
+    /// What the journal is told, if the command says who gives it.
+    notes: Option<Notes>,
 }
 
 // === impl Draft ===
 
 impl<'d, 't> Draft<'d, 't> {
     /// No change yet.
-    pub fn new(tx: &'d mut Transition<'t>) -> Draft<'d, 't> {
+    pub fn new(tx: &'d mut Transition<'t>, by: Option<Actor>) -> Draft<'d, 't> {
         Draft {
             tx,
             writes: Vec::new(),
@@ -53,6 +58,7 @@ impl<'d, 't> Draft<'d, 't> {
             changes: Vec::new(),
             standing: Vec::new(),
             past: Vec::new(),
+            notes: by.map(Notes::new),
         }
     }
 
@@ -81,8 +87,22 @@ impl<'d, 't> Draft<'d, 't> {
         self.writes.push((key, None));
     }
 
+    /// Tells the journal what becomes of an entry.
+    pub fn note(
+        &mut self,
+        tenant: TenantId,
+        number: PhoneNumber,
+        id: Option<RequestId>,
+        event: impl FnOnce() -> Event,
+    ) {
+        if let Some(notes) = &mut self.notes {
+            notes.add(tenant, number, id, event());
+        }
+    }
+
     /// A suppression stands from now on.
     pub fn list(&mut self, name: EntryName, suppression: Suppression) {
+        self.note(name.tenant, name.number, Some(name.id), || journal::suppressed(name.registry, &suppression));
         if let Some(end) = suppression.expires_ms {
             self.put(name.due(end), Vec::new());
         }
@@ -94,6 +114,7 @@ impl<'d, 't> Draft<'d, 't> {
 
     /// A suppression that stands is removed; its trace stays.
     pub fn remove(&mut self, name: EntryName, suppression: Suppression, removal: Removal) -> Result<(), ShardError> {
+        self.note(name.tenant, name.number, Some(name.id), || Event::Released(removal.clone()));
         if !self.leave_bundle(name)? {
             Attributes::of(&suppression)?.keys_of(name).into_iter().for_each(|key| self.delete(key));
         }
@@ -117,6 +138,7 @@ impl<'d, 't> Draft<'d, 't> {
 
     /// Somebody made sure that a suppression still holds.
     pub fn verify(&mut self, name: EntryName, before: Suppression, verified_ms: u64) -> Result<(), ShardError> {
+        self.note(name.tenant, name.number, Some(name.id), || Event::Verified);
         let after = Suppression { verified_ms, ..before.clone() };
         self.change(name, &before, &after)
     }
@@ -225,6 +247,7 @@ impl<'d, 't> Draft<'d, 't> {
 
     /// An exemption stands from now on.
     pub fn grant(&mut self, name: ExemptionName, exemption: Exemption) {
+        self.note(name.tenant, name.number, Some(name.id), || journal::granted(&exemption));
         if let Some(end) = exemption.expires_ms {
             self.put(name.due(end), Vec::new());
         }
@@ -236,6 +259,7 @@ impl<'d, 't> Draft<'d, 't> {
 
     /// An exemption that stands ends; it stays readable.
     pub fn end(&mut self, name: ExemptionName, exemption: Exemption, removal: Removal) {
+        self.note(name.tenant, name.number, Some(name.id), || Event::Ended(removal.clone()));
         if let Some(end) = exemption.expires_ms {
             self.delete(name.due(end));
         }
@@ -255,6 +279,9 @@ impl<'d, 't> Draft<'d, 't> {
         self.delete_retired()?;
         self.write_listed()?;
         self.write_left()?;
+        if let Some(notes) = self.notes.take() {
+            notes.write(self.tx)?;
+        }
         for ((registry, tenant), by) in &self.live {
             let key = keys::live(*registry, *tenant);
             let before: u64 = read(self.tx.state(), &key)?.unwrap_or(0);

@@ -37,7 +37,7 @@ impl Machine for Shard {
     }
 
     fn appended(&self, at: LogPosition, command: &[u8]) {
-        let pending = match codec::open(command) {
+        let pending = match codec::open(command).map(|command: ShardCommand| command.bare().1) {
             Ok(ShardCommand::Suppress(addition)) => vec![listed(&addition)],
             Ok(ShardCommand::SuppressMany { additions, .. }) => additions.iter().map(listed).collect(),
             Ok(ShardCommand::Restore { records }) => records.iter().filter_map(restored).collect(),

@@ -13,6 +13,7 @@ mod apply;
 mod bloom;
 mod bundles;
 mod draft;
+mod journal;
 mod keys;
 mod limits;
 mod live_index;
@@ -38,6 +39,7 @@ use std::sync::atomic::AtomicU64;
 
 use arc_swap::ArcSwapOption;
 use dnc_consensus::Keyspace;
+use dnc_core::audit::Actor;
 use dnc_core::ids::{RegistryId, ShardId, VersionId};
 use dnc_core::number::PhoneNumber;
 use parking_lot::Mutex;
@@ -118,6 +120,8 @@ pub struct Shard {
     barrier: AtomicU64,
     /// What the filter was good for.
     filtered: Filtered,
+    /// Who gives the command that is being applied, if it says so. Commands come one at a time.
+    actor: Mutex<Option<Actor>>,
 }
 
 /// What became of the numbers that checks asked the bloom filter for.
@@ -145,6 +149,7 @@ impl Shard {
             requests: Mutex::new(Requests::default()),
             barrier: AtomicU64::new(0),
             filtered: Filtered::default(),
+            actor: Mutex::default(),
         })
     }
 

@@ -15,7 +15,7 @@ use dnc_core::suppression::Removal;
 use jiff::civil::Date;
 
 use super::records::Kept;
-use super::{Shard, ShardError, keys, scan, scan_from, search, search_exemptions, tables};
+use super::{Shard, ShardError, journal, keys, scan, scan_from, search, search_exemptions, tables};
 
 /// Bytes of records after which an answer ends.
 pub(super) const MAX_BYTES: usize = 4 << 20;
@@ -41,6 +41,8 @@ impl Shard {
             ShardQuery::Blocks { registry, version, from } => {
                 Ok(tables::blocks(&*self.versions.content(state, (*registry, *version))?, *from))
             }
+            ShardQuery::Journal => journal::page(state).map(ShardAnswer::Journal),
+            ShardQuery::LogHead => journal::head(state).map(ShardAnswer::LogHead),
         }
     }
 }

@@ -209,6 +209,10 @@ impl Model {
             | ShardCommand::Prune { .. }
             | ShardCommand::Barrier { .. }
             | ShardCommand::Restore { .. }
+            | ShardCommand::Audited { .. }
+            | ShardCommand::Record { .. }
+            | ShardCommand::Trim { .. }
+            | ShardCommand::SetLogHead(_)
             | ShardCommand::Erase { .. } => panic!("not for the model"),
         }
     }

@@ -30,12 +30,14 @@
 //!
 //! Start at [`Client`]. `attempts` is the policy, `import` sends list files, `suppress` and `exempt` are
 //! opt-outs and exemptions, `catalog` changes registries, tenants and rules, `keys` API keys,
+//! `audit` reads the audit log,
 //! `cluster` is for its operators: plans have 18 s and 40 s, since the nodes are asked first;
 //! `backup` makes and restores backups, on the first router that takes them;
 //! `versions` activates what was loaded: with 240 s and 300 s, since replicas may have to read a version first, and to ask
 //! again changes nothing.
 
 mod attempts;
+mod audit;
 mod backup;
 mod catalog;
 mod cluster;
@@ -236,7 +238,7 @@ impl Client {
     /// What was checked in a period.
     pub async fn compliance(&self, request: v1::ComplianceRequest) -> Result<v1::ComplianceReport, Error> {
         let send = async |channel, request| reports(channel).get_compliance(request).await;
-        Ok(self.call(WRITES, request, send).await?)
+        Ok(self.call(audit::for_report(request.audit_time_s), request, send).await?)
     }
 
     /// What is held now.

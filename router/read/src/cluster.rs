@@ -17,6 +17,7 @@ use dnc_meta_client::{CatalogCache, Known, ProposeError, TimedOut, VoterChange};
 use dnc_proto::internal::VotersResponse;
 use tokio::time::Instant;
 
+use crate::actor;
 use crate::route::{
     BarrierError, Checked, NodeReplicas, NodeVersionStatus, NodeWarmed, QueryError, ShardClient, WriteError,
 };
@@ -118,6 +119,10 @@ impl Cluster for ShardClient {
     }
 
     async fn write(&self, shard: ShardId, command: &ShardCommand, deadline: Instant) -> Result<ShardReply, WriteError> {
+        if command.is_recorded() && self.known().catalog.audit.log.is_some() {
+            let audited = ShardCommand::Audited { by: actor::current(), command: Box::new(command.clone()) };
+            return ShardClient::write(self, shard, &audited, deadline).await;
+        }
         ShardClient::write(self, shard, command, deadline).await
     }
 
@@ -150,6 +155,10 @@ impl Cluster for ShardClient {
         if self.known().catalog.founding.is_none() {
             // Whoever takes it may belong to another cluster.
             return Ok(Decision::Refused(Refusal::NotFounded));
+        }
+        if change.is_recorded() && self.known().catalog.audit.log.is_some() {
+            let audited = Change::Audited { by: actor::current(), change: Box::new(change.clone()) };
+            return self.meta().propose(&audited, limit).await;
         }
         self.meta().propose(change, limit).await
     }

@@ -2,8 +2,10 @@
 //!
 //! [`route`] plans, asks the replicas and judges; `README.md` follows one number through it. [`answer`] has the words for what was
 //! judged. Everything above the shards asks through the trait in [`cluster`], so that tests can stand in for it. [`decide`]
-//! changes the catalog, [`clock`] is the time by the cluster's clocks, [`counting`] keeps what reports are made of.
+//! changes the catalog, [`clock`] is the time by the cluster's clocks, [`counting`] keeps what reports are made of,
+//! [`actor`] says who makes a change.
 
+pub mod actor;
 pub mod answer;
 pub mod clock;
 pub mod cluster;

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use dnc_audit::{Asked, Recorder};
+use dnc_core::audit::Recording;
 use dnc_core::counts::Counts;
 use dnc_core::number::{NumberError, PhoneNumber};
 use dnc_core::verdict::{Cause, Judgement, Verdict};
@@ -16,6 +18,7 @@ use jiff::Timestamp;
 use tokio::time::Instant;
 use tracing::{Instrument, Level, debug};
 
+use super::recording;
 use crate::caller::Caller;
 use crate::telemetry::Tally;
 
@@ -26,6 +29,18 @@ pub struct Checks {
     /// Time for a check where the caller does not ask for less.
     deadline: Duration,
     counting: CheckCounters,
+    recorder: Option<Recorder>,
+}
+
+/// Who asks, and how long they wait.
+struct Asking<'a> {
+    caller: &'a Caller,
+    /// For each number, unless it is the caller for all.
+    asked: &'a [Asked<'a>],
+    kind: &'static str,
+    deadline: Instant,
+    /// When those are answered that can be, if the others are asked about again.
+    soon: Option<Instant>,
 }
 
 /// Numbers judged together.
@@ -75,12 +90,17 @@ struct Count<'a> {
 impl Checks {
     /// Judges by this cluster.
     pub fn new(cluster: SharedCluster, deadline: Duration) -> Self {
-        Self { cluster, deadline, counting: CheckCounters::default() }
+        Self { cluster, deadline, counting: CheckCounters::default(), recorder: None }
     }
 
     /// Counts what is judged for the reports.
     pub fn counted_by(self, counting: CheckCounters) -> Self {
         Self { counting, ..self }
+    }
+
+    /// Records what is judged in the audit log.
+    pub fn recorded_by(self, recorder: Recorder) -> Self {
+        Self { recorder: Some(recorder), ..self }
     }
 
     /// Time for a check where the caller does not ask for less.
@@ -90,51 +110,50 @@ impl Checks {
 
     /// Judges one number.
     pub async fn one(&self, caller: &Caller, number: PhoneNumber, deadline: Instant) -> Answer {
-        self.each(caller, &[number], deadline, true).await.pop().expect("one number gives one answer")
+        self.each(caller, &[], &[number], deadline, None).await.pop().expect("one number gives one answer")
     }
 
-    /// Judges numbers that were asked about one by one, and came together. The answers are in their order. Unless `is_last`, those
-    /// that could not be known by the deadline are to be asked about again, and are not counted yet.
+    /// Judges numbers that were asked about one by one, and came together. The answers are in their order. If there is a time that is
+    /// `soon`, those that could not be known by then are to be asked about again, and are neither counted nor recorded yet.
+    ///
+    /// `asked` says who asks about each of them, where that is not the caller alone.
     pub async fn each(
         &self,
         caller: &Caller,
+        asked: &[Asked<'_>],
         numbers: &[PhoneNumber],
         deadline: Instant,
-        is_last: bool,
+        soon: Option<Instant>,
     ) -> Vec<Answer> {
-        let asked = numbers.iter().copied().map(Ok).collect();
-        self.judge(caller, asked, deadline, "one", Requests::Each { is_last })
-            .await
-            .items
-            .into_iter()
-            .flatten()
-            .collect()
+        let asking = Asking { caller, asked, kind: "one", deadline, soon };
+        let judged =
+            self.judge(asking, numbers.iter().copied().map(Ok).collect(), Requests::Each { is_last: soon.is_none() });
+        judged.await.items.into_iter().flatten().collect()
     }
 
-    /// Judges numbers by one view.
+    /// Judges numbers by one view. `asked` is as in [`Checks::each`], for those that are numbers.
     pub async fn many(
         &self,
         caller: &Caller,
+        asked: &[Asked<'_>],
         numbers: Vec<Result<PhoneNumber, NumberError>>,
         deadline: Instant,
         kind: &'static str,
     ) -> Judged {
-        self.judge(caller, numbers, deadline, kind, Requests::One).await
+        self.judge(Asking { caller, asked, kind, deadline, soon: None }, numbers, Requests::One).await
     }
 
     /// The same for as many requests as are said.
     async fn judge(
         &self,
-        caller: &Caller,
+        asking: Asking<'_>,
         numbers: Vec<Result<PhoneNumber, NumberError>>,
-        deadline: Instant,
-        kind: &'static str,
         requests: Requests,
     ) -> Judged {
-        let started = Instant::now();
+        let (caller, started) = (asking.caller, Instant::now());
         let valid: Vec<PhoneNumber> = numbers.iter().flatten().copied().collect();
-        let (checked, span) = self.ask(caller, &valid, deadline, kind).await;
-        let (judgements, checked_at, revision) = (&checked.judgements, clock::timestamp(), checked.view.revision);
+        let (checked, checked_at, span) = self.ask(asking, &valid, started).await;
+        let (judgements, revision) = (&checked.judgements, checked.view.revision);
         let mut count = Count::of(judgements);
         let mut places = judgements.places();
         let mut judged = |number: PhoneNumber| {
@@ -166,7 +185,8 @@ impl Checks {
                 Err(error) => errors.push((at, error)),
             }
         }
-        let (checked, span) = self.ask(caller, &numbers, deadline, "packed").await;
+        let asking = Asking { caller, asked: &[], kind: "packed", deadline, soon: None };
+        let (checked, checked_at, span) = self.ask(asking, &numbers, started).await;
         let (judgements, revision) = (checked.judgements, checked.view.revision);
         let mut count = Count::of(&judgements);
         judgements.places().for_each(|place| count.judged(place));
@@ -174,30 +194,55 @@ impl Checks {
         let verdict = |at| judgements.get(at).map_or(Verdict::Unknown(Cause::Unavailable), |judged| judged.verdict());
         let valid = numbers.iter().enumerate().map(|(at, number)| Ok((*number, verdict(at))));
         span.in_scope(|| self.log(revision, valid.chain(errors.iter().map(|(_, error)| Err(error)))));
-        Packed { revision, checked_at: clock::timestamp(), judgements, errors }
+        Packed { revision, checked_at, judgements, errors }
     }
 
-    /// Asks the cluster, if there is anything to ask: every number gets a judgement.
+    /// Asks the cluster, if there is anything to ask, and records what comes of it: every number gets a judgement.
     async fn ask(
         &self,
-        caller: &Caller,
+        asking: Asking<'_>,
         numbers: &[PhoneNumber],
-        deadline: Instant,
-        kind: &'static str,
-    ) -> (Checked, tracing::Span) {
+        started: Instant,
+    ) -> (Checked, Timestamp, tracing::Span) {
+        let Asking { caller, asked, kind, deadline, soon } = asking;
         let known = self.cluster.known();
         let key = log_key(&known.catalog);
         let span = caller.span(kind, key);
         if numbers.is_empty() {
-            return (Checked { view: Arc::clone(&known.view), judgements: Judgements::default() }, span);
+            return (
+                Checked { view: Arc::clone(&known.view), judgements: Judgements::default() },
+                clock::timestamp(),
+                span,
+            );
         }
         let request_id = masked(&caller.request_id, key);
-        let asked = self.cluster.check(numbers, &caller.asker, &request_id, deadline);
-        let mut checked = asked.instrument(span.clone()).await;
+        let checking = self.cluster.check(numbers, &caller.asker, &request_id, soon.unwrap_or(deadline));
+        let mut checked = checking.instrument(span.clone()).await;
         if checked.judgements.len() != numbers.len() {
-            checked.judgements = numbers.iter().map(|_| Judgement::unavailable()).collect();
+            checked.judgements = Judgements::all(Judgement::unavailable(), numbers.len());
         }
-        (checked, span)
+        let checked_at = clock::timestamp();
+        // By the view that judged: no router misses that a tenant is strict once that was acknowledged.
+        let how = checked.view.tenant(caller.asker.tenant).map_or(Recording::Off, |tenant| tenant.audit.recording);
+        let recorder = self.recorder.as_ref().filter(|_| known.catalog.audit.log.is_some());
+        if recorder.is_some() || how == Recording::Strict {
+            let alone = [caller.asked()];
+            let record = dnc_audit::Checked {
+                asker: &caller.asker,
+                asked: if asked.is_empty() { &alone } else { asked },
+                api: caller.api.as_str(),
+                numbers,
+                judgements: &checked.judgements,
+                asks_again: soon.is_some(),
+                revision: checked.view.revision,
+                at_ms: checked_at.as_millisecond().unsigned_abs(),
+                micros: u32::try_from(started.elapsed().as_micros()).unwrap_or(u32::MAX),
+            };
+            if let Some(instead) = recording::record(recorder, how, record, deadline).await {
+                checked.judgements = instead;
+            }
+        }
+        (checked, checked_at, span)
     }
 
     /// Counts what was judged, for metrics and for reports.
@@ -285,7 +330,7 @@ mod tests {
         fake.judge(b, clear("federal"));
         let checks = Checks::new(fake.shared(), Duration::from_secs(1));
         let numbers = vec![Ok(b), Ok(a), Err(NumberError::Empty), Ok(b), Ok(a)];
-        let judged = checks.many(&caller(), numbers, soon(), "bulk").await;
+        let judged = checks.many(&caller(), &[], numbers, soon(), "bulk").await;
         let verdicts: Vec<_> =
             judged.items.iter().map(|item| item.as_ref().map(|a| (a.number, a.verdict())).map_err(|e| *e)).collect();
         assert_eq!(
@@ -308,10 +353,10 @@ mod tests {
         let counting = CheckCounters::default();
         let checks = Checks::new(fake.shared(), Duration::from_secs(1)).counted_by(counting.clone());
         let numbers = vec![Ok(number("2015550100")), Ok(number("2015550100")), Err(NumberError::Empty)];
-        checks.many(&caller(), numbers, soon(), "bulk").await;
+        checks.many(&caller(), &[], numbers, soon(), "bulk").await;
         let two = [number("2015550101"), number("2015550102")];
-        checks.each(&caller(), &two, soon(), false).await;
-        checks.each(&caller(), &two, soon(), true).await;
+        checks.each(&caller(), &[], &two, soon(), Some(soon())).await;
+        checks.each(&caller(), &[], &two, soon(), None).await;
         assert!(counting.write(&fake.shared(), soon()).await);
         let (tenant, _, counts) = fake.counted().remove(0);
         assert_eq!(tenant, DEFAULT_TENANT_ID);
@@ -334,7 +379,7 @@ mod tests {
     async fn without_a_valid_number_nobody_is_asked() {
         let fake = Fake::founded();
         let checks = Checks::new(fake.shared(), Duration::from_secs(1));
-        let judged = checks.many(&caller(), vec![Err(NumberError::Letter)], soon(), "bulk").await;
+        let judged = checks.many(&caller(), &[], vec![Err(NumberError::Letter)], soon(), "bulk").await;
         assert_eq!(judged.items.len(), 1);
         assert_eq!(judged.revision, fake.known().view.revision);
         assert!(fake.asked().is_empty());

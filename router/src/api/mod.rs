@@ -7,7 +7,9 @@
 
 pub mod catalog;
 pub mod checks;
+mod compliance;
 pub mod grpc;
+mod recording;
 pub mod rest;
 pub mod state;
 pub mod syncs;

@@ -7,6 +7,7 @@ use dnc_admin::keys::ApiKeys;
 use dnc_admin::operate::Operators;
 use dnc_admin::report::Reports;
 use dnc_admin::tenants::Tenants;
+use dnc_audit::Audit;
 use dnc_core::access::ApiKey;
 use dnc_lists::import::Imports;
 use dnc_lists::registries::Registries;
@@ -52,6 +53,8 @@ pub struct State {
     pub operators: Operators,
     /// Backups.
     pub backups: Backups,
+    /// The audit log.
+    pub audit: Audit,
     /// Counts for the reports.
     pub counting: CheckCounters,
     /// Who calls.
@@ -76,8 +79,11 @@ impl State {
         let imports = Imports::new(cluster.clone(), Arc::clone(&lists), stop.clone());
         let (secrets, ended) = (Secrets::default(), stop.clone());
         let syncs = Syncs::new(cluster.clone(), imports.clone(), Arc::clone(&lists), secrets.clone(), ended);
+        let audit = Audit::new(cluster.clone(), &options.audit, stop.clone());
+        let checks = Checks::new(cluster.clone(), options.deadline());
         Self {
-            checks: Checks::new(cluster.clone(), options.deadline()).counted_by(counting.clone()),
+            checks: checks.counted_by(counting.clone()).recorded_by(audit.recorder().clone()),
+            audit,
             reports: Reports::new(cluster.clone(), counting.clone(), options.write_deadline()),
             admission: Admission::new(&options, cluster.clone()),
             suppressions: Suppressions::new(cluster.clone(), options.write_deadline()).counted_by(counting.clone()),
@@ -103,6 +109,11 @@ impl State {
         let registries = Registries::new(self.cluster.clone(), secrets.clone());
         let syncs = self.syncs.clone().with_secrets(secrets);
         Self { registries, syncs, ..self }
+    }
+
+    /// The same rooms, with the archive of the audit log if the settings name one.
+    pub fn with_archive(self) -> Result<Self, dnc_audit::Error> {
+        Ok(Self { audit: self.audit.with_archive(&self.options.audit, &self.options.sync)?, ..self })
     }
 
     /// The same rooms, for whoever has this key or one of these tokens, too.

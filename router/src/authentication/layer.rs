@@ -6,6 +6,7 @@ use std::task::{Context, Poll};
 
 use axum::http::{HeaderMap, HeaderValue, Request, Response, header};
 use dnc_proto::{REQUEST_ID_KEY, TENANT_KEY};
+use dnc_read::actor;
 use futures::future::{BoxFuture, Either, MapOk, ready};
 use futures::{FutureExt, TryFutureExt};
 use hyper::body::{Bytes, Frame};
@@ -116,7 +117,7 @@ where
     }
     let answer = tokio::select! {
         biased;
-        answer = services.call(request) => answer?,
+        answer = actor::acting(Arc::clone(session.name()), services.call(request)) => answer?,
         why = session.clone().ended() => return Ok(refused(why.meanwhile(is_check), id.as_ref())),
     };
     Ok(match session.recheck() {

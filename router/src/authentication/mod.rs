@@ -265,6 +265,7 @@ impl Authentication {
         let seen = Seen {
             tenant: tenant.map(|tenant| HeaderValue::from_str(&tenant.name).expect("names are plain")),
             tenant_rate: principal.tenant.and_then(|id| self.inner.limits.of_tenant(known, id)),
+            name: principal.to_string().into(),
             principal,
             revision: known.catalog.keys.revision,
             end,

@@ -30,6 +30,8 @@ pub struct Session {
 
 pub(super) struct Seen {
     pub principal: Principal,
+    /// How the audit log names them.
+    pub name: Arc<str>,
     /// The tenant's name, if the key is a tenant's.
     pub tenant: Option<HeaderValue>,
     /// When the keys had changed last as it was looked up.
@@ -56,6 +58,11 @@ impl Session {
     /// The name of the tenant whose key it is: the call is for this one.
     pub fn tenant(&self) -> Option<&HeaderValue> {
         self.seen.tenant.as_ref()
+    }
+
+    /// How the audit log names whoever has it.
+    pub fn name(&self) -> &Arc<str> {
+        &self.seen.name
     }
 
     pub(super) fn check_tenant(&self, named: Option<&[u8]>) -> Result<(), Refused> {

@@ -80,21 +80,8 @@ impl Export {
         let format = self.format.or_else(|| self.file.as_deref().and_then(Format::of)).unwrap_or(Format::Csv);
         let request = ExportSuppressionsRequest { format: format.word(), registry: self.registry };
         let client = client(&self.caller)?;
-        let mut pieces = client.export_suppressions(request).await.map_err(explain).context("export")?;
-        let mut out = self.encryption.create(self.file)?;
-        let bar = bar::unknown();
-        let mut bytes = 0;
-        while let Some(piece) = pieces.message().await.context("the export is not whole")? {
-            out.write(&piece.chunk)?;
-            bytes += piece.chunk.len() as u64;
-            bar.set_position(bytes);
-        }
-        bar.finish_and_clear();
-        let Some(path) = out.finish()? else { return Ok(ExitCode::SUCCESS) };
-        match self.caller.output {
-            Output::Json => output::json(&json!({ "file": path.display().to_string(), "bytes": bytes })),
-            Output::Text => output::line(format_args!("{}: {} bytes", path.display(), output::thousands(bytes))),
-        }?;
+        let pieces = client.export_suppressions(request).await.map_err(explain).context("export")?;
+        self.encryption.create(self.file)?.receive(pieces, |piece| piece.chunk, self.caller.output).await?;
         Ok(ExitCode::SUCCESS)
     }
 }

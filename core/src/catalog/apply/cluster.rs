@@ -20,8 +20,7 @@ impl Catalog {
             return Err(Refusal::BadFounding);
         }
         self.founding = Some(founding);
-        let tenant =
-            Tenant { id: DEFAULT_TENANT_ID, name: DEFAULT_TENANT.into(), terms: Terms::everything(), edition: 1 };
+        let tenant = Tenant::new(DEFAULT_TENANT_ID, DEFAULT_TENANT, Terms::everything());
         self.next.tenant = tenant.id.0;
         self.tenants.insert(tenant);
         self.bump_view();

@@ -1,5 +1,6 @@
 //! How a change changes the catalog: a pure function of the two.
 
+mod audit;
 mod cluster;
 mod feature_level;
 mod keys;
@@ -36,6 +37,11 @@ impl Catalog {
 
     /// Applies one change. A refused one, or one that says what is the case already, leaves the revision as it is.
     pub fn apply(&mut self, change: Change) -> Decision {
+        let (by, change) = change.bare();
+        self.apply_recorded(by, change)
+    }
+
+    fn apply_bare(&mut self, change: Change) -> Decision {
         let before = self.revision;
         if self.founding.is_none() && !matches!(change, Change::Found(_)) {
             return Decision::Refused(Refusal::NotFounded);
@@ -88,6 +94,11 @@ impl Catalog {
             Change::CreateKey(key) => self.create_key(key),
             Change::RotateKey { key, ends_ms, successor } => self.rotate_key(key, ends_ms, successor),
             Change::RevokeKey { key, now_ms } => self.revoke_key(key, now_ms),
+            Change::Audited { .. } => unreachable!("the change is bare"),
+            Change::OpenAudit { key } => self.open_audit(key),
+            Change::CloseAudit => self.close_audit(),
+            Change::Archived { through } => self.forget_archived(through),
+            Change::SetAuditPolicy { tenant, edition, policy } => self.set_audit_policy(tenant, edition, policy),
         };
         debug_assert!(self.revision == before || self.revision == before + 1);
         decision.unwrap_or_else(Decision::Refused)

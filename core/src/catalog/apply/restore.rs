@@ -35,6 +35,9 @@ impl Catalog {
                 | Change::RaiseLevel { .. }
                 | Change::HoldLevel { .. }
                 | Change::RevokeKey { .. }
+                | Change::OpenAudit { .. }
+                | Change::CloseAudit
+                | Change::Archived { .. }
         );
         self.restoring.is_none() || while_restoring
     }

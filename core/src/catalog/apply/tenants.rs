@@ -23,7 +23,7 @@ impl Catalog {
         }
         self.next.tenant += 1;
         let id = TenantId(self.next.tenant);
-        self.tenants.insert(Tenant { id, name, terms, edition: 1 });
+        self.tenants.insert(Tenant::new(id, &name, terms));
         let revision = self.bump_view();
         Ok(Decision::Tenant { id, revision })
     }

@@ -9,6 +9,7 @@ use dnc_core::command::ShardReply;
 use dnc_core::erasure::Erased;
 use dnc_core::exemption::Exemption;
 use dnc_core::ids::TenantId;
+use dnc_core::journal::Event;
 use dnc_core::number::PhoneNumber;
 use dnc_core::suppression::{Origin, Removal, Suppression};
 use dnc_proto::internal::{ExemptionDetails, SuppressionDetails};
@@ -18,7 +19,6 @@ use super::Done;
 use super::exemptions::all_of;
 use super::exemptions_many::is_superseded;
 use super::opt_outs::NONE_STOOD;
-use crate::shard::draft::Draft;
 use crate::shard::keys::{self, EntryName, ExemptionName};
 use crate::shard::records::{Trace, entry, said_of_exemption};
 use crate::shard::{Shard, ShardError, scan};
@@ -34,7 +34,7 @@ impl Shard {
     pub(super) fn erase(&self, number: PhoneNumber, tenant: TenantId, dry_run: bool, tx: &mut Transition<'_>) -> Done {
         self.refuse_foreign(number)?;
         let loaded = self.loaded()?;
-        let mut draft = Draft::new(tx);
+        let mut draft = self.draft(tx);
         let mut erased = Erased::default();
         for (name, suppression) in standing(&loaded.state, number, tenant)? {
             erased.standing_opt_outs += 1;
@@ -67,6 +67,7 @@ impl Shard {
             }
         }
         if !dry_run {
+            draft.note(tenant, number, None, || Event::Erased);
             self.commit(draft)?;
         }
         Ok(ShardReply::Erased(erased))

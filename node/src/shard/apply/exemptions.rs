@@ -51,7 +51,7 @@ impl Shard {
         }
         take_one(&mut loaded.exemptions(number, tenant).len(), MAX_ENTRIES)?;
         Room::default().take_standing(&loaded, number)?;
-        let mut draft = Draft::new(tx);
+        let mut draft = self.draft(tx);
         if rules == Rules::Today {
             begin_settled(&mut draft)?;
         }
@@ -78,7 +78,7 @@ impl Shard {
             return Ok(outcome.reply(request));
         }
         let loaded = self.loaded()?;
-        let mut draft = Draft::new(tx);
+        let mut draft = self.draft(tx);
         let outcome =
             Outcome::Revoked(end(&loaded, owned, &named.iter().copied().collect(), removal, rules, &mut draft)?);
         self.remember(Answered { request, subject, outcome }, draft.tx());

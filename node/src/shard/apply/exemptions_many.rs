@@ -53,7 +53,7 @@ impl Shard {
         }
         let loaded = self.loaded()?;
         let (mut known, mut room) = (Known::default(), Room::default());
-        let mut draft = Draft::new(tx);
+        let mut draft = self.draft(tx);
         begin_settled(&mut draft)?;
         let mut outcomes = Vec::with_capacity(grants.len());
         for (number, exemption) in grants {
@@ -84,7 +84,7 @@ impl Shard {
             named.entry(*number).or_default().insert(*id);
         }
         let loaded = self.loaded()?;
-        let mut draft = Draft::new(tx);
+        let mut draft = self.draft(tx);
         let mut removed = 0;
         for (number, ids) in named {
             removed += end(&loaded, (number, tenant), &ids, removal, Rules::Today, &mut draft)?;

@@ -4,6 +4,7 @@
 //! A command that asks for what cannot be is refused, and then it changes nothing. An error is for
 //! what must not be, damage or a bug, and stops the replica.
 
+mod audit;
 mod bulk;
 mod claims;
 mod counters;
@@ -59,6 +60,8 @@ impl Shard {
         rules: Rules,
         tx: &mut Transition<'_>,
     ) -> Result<ShardReply, MachineError> {
+        let (by, command) = command.bare();
+        *self.actor.lock() = by;
         match self.try_to_execute(command, rules, tx) {
             Ok(reply) => Ok(reply),
             Err(Stop::Refused(why)) => Ok(ShardReply::Refused(why)),
@@ -106,11 +109,20 @@ impl Shard {
             ShardCommand::Unclaim { request } => self.unclaim(request, tx),
             ShardCommand::Restore { records } => heavily(|| self.restore(records, rules, tx)),
             ShardCommand::Erase { number, tenant, dry_run } => self.erase(number, tenant, dry_run, tx),
+            ShardCommand::Audited { .. } => unreachable!("the command is bare"),
+            ShardCommand::Record { batch, room } => audit::record(batch, room, tx),
+            ShardCommand::Trim { through } => audit::trim(through, tx),
+            ShardCommand::SetLogHead(head) => audit::set_head(&head, tx),
         }
     }
 
     fn refuse_foreign(&self, number: PhoneNumber) -> Result<(), ShardRefusal> {
         if self.owns(number) { Ok(()) } else { Err(ShardRefusal::WrongShard) }
+    }
+
+    /// Begins the changes of a command to suppressions and exemptions.
+    fn draft<'d, 't>(&self, tx: &'d mut Transition<'t>) -> Draft<'d, 't> {
+        Draft::new(tx, self.actor.lock().clone())
     }
 
     /// Makes the changes of a command to suppressions and exemptions visible.

@@ -218,7 +218,7 @@ impl Shard {
             Ok(ControlFlow::Continue(()))
         })?;
         let loaded = self.loaded()?;
-        let mut draft = Draft::new(tx);
+        let mut draft = self.draft(tx);
         draft.tx().put(&[keys::SETTLED], &next);
         let mut ended = 0;
         for (name, exemption) in page {

@@ -10,7 +10,6 @@ use dnc_core::suppression::{Removal, Suppression};
 
 use super::opt_outs::{Ending, ended_by};
 use super::{Done, Rules, Stop, repeated};
-use crate::shard::draft::Draft;
 use crate::shard::keys::EntryName;
 use crate::shard::limits::{self, MAX_ENTRIES, MAX_STANDING};
 use crate::shard::loaded::Loaded;
@@ -115,7 +114,7 @@ impl Shard {
         let mut standing = standing(&*self.loaded()?, owned)?;
         standing.retain(|(name, _)| named.contains(&name.id));
         let outcome = Outcome::Released(standing.len() as u64);
-        let mut draft = Draft::new(tx);
+        let mut draft = self.draft(tx);
         for (name, suppression) in standing {
             draft.remove(name, suppression, removal.clone())?;
         }
@@ -132,7 +131,7 @@ impl Shard {
         }
         let standing = standing(&*self.loaded()?, owned)?;
         let outcome = Outcome::Verified(standing.len() as u64);
-        let mut draft = Draft::new(tx);
+        let mut draft = self.draft(tx);
         for (name, suppression) in standing {
             if suppression.verified_ms < verified_ms {
                 draft.verify(name, suppression, verified_ms)?;
@@ -161,7 +160,7 @@ impl Shard {
         tx: &mut Transition<'_>,
     ) -> Result<Vec<(RequestId, u64)>, Stop> {
         let loaded = self.loaded()?;
-        let mut draft = Draft::new(tx).bundling(rules == Rules::Today);
+        let mut draft = self.draft(tx).bundling(rules == Rules::Today);
         let mut ending = Ending::default();
         for (name, suppression) in new {
             if rules == Rules::Today {

@@ -7,7 +7,6 @@ use dnc_core::command::{MAX_SWEEP, ShardReply};
 use dnc_core::suppression::Removal;
 
 use super::{Done, Rules};
-use crate::shard::draft::Draft;
 use crate::shard::keys::{self, LiveKey};
 use crate::shard::records::{Kept, read, read_entry};
 use crate::shard::{Shard, scan_from};
@@ -40,7 +39,7 @@ impl Shard {
         let removal =
             Removal { request: None, reason: EXPIRED.to_owned(), removed_by: String::new(), removed_ms: now_ms };
         let mut ended = 0;
-        let mut draft = Draft::new(tx);
+        let mut draft = self.draft(tx);
         for (end, what) in due {
             match what {
                 LiveKey::Suppression(name) => match read_entry(draft.state(), name)? {

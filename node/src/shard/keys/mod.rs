@@ -26,6 +26,9 @@
 //! | `o` registry | versions below this one are forgotten |
 //! | `q` log index | a request applied there, and its reply |
 //! | `r` | newest barrier revision |
+//! | `j` log index, term | an entry of the journal |
+//! | `J` | where the journal begins, and its bytes |
+//! | `L` | the head of the audit log |
 //! | `y` | the first exemption of which it is not known whether an opt-out ended it; empty if there is none |
 //! | `n` | empty: the keys behind it, where release 0.1 kept a copy of `e` and `g` for checks, are deleted |
 //!
@@ -36,7 +39,7 @@
 mod bulk;
 mod bytes;
 
-use dnc_core::ids::{RegistryId, RequestId, TenantId};
+use dnc_core::ids::{Position, RegistryId, RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::record::Table;
 use serde::{Deserialize, Serialize};
@@ -88,6 +91,12 @@ pub const REQUEST: u8 = b'q';
 pub const BARRIER: u8 = b'r';
 /// How far exemptions were held against opt-outs.
 pub const SETTLED: u8 = b'y';
+/// The journal.
+pub const JOURNAL: u8 = b'j';
+/// How far it reaches.
+pub const JOURNAL_EXTENT: u8 = b'J';
+/// The head of the audit log.
+pub const LOG_HEAD: u8 = b'L';
 
 const SUPPRESSED: u8 = b's';
 const EXEMPTED: u8 = b'x';
@@ -323,6 +332,17 @@ pub fn live(registry: RegistryId, tenant: TenantId) -> Vec<u8> {
 pub fn parse_live(key: &[u8]) -> Result<(RegistryId, TenantId), ShardError> {
     let mut parts = Reader::new(key, 1);
     Ok((RegistryId(parts.u32()?), TenantId(parts.u32()?)))
+}
+
+/// The entry of the journal that the command in this place of the log has made.
+pub fn journal(at: Position) -> Vec<u8> {
+    Key::of(JOURNAL).u64(at.index).u64(at.term).0
+}
+
+/// The place of such a key.
+pub fn parse_journal(key: &[u8]) -> Result<Position, ShardError> {
+    let mut parts = Reader::new(key, 1);
+    Ok(Position { index: parts.u64()?, term: parts.u64()? })
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use dnc_lists::keyring::Keyring;
-use dnc_lists::sync::{NOT_ALLOWED, RateLimit, SourceLocation, SyncOptions, bucket};
+use dnc_lists::sync::{NOT_ALLOWED, RateLimit, SourceLocation, SyncOptions, bucket, object_storage_cause as cause};
 use dnc_meta::owner::{self, Owner};
 use dnc_read::answer::hex;
 use dnc_read::failure::Invalid;
@@ -416,20 +416,6 @@ fn unreadable(file: &str, why: &opendal::Error) -> Error {
     match why.kind() {
         ErrorKind::NotFound => Error::damaged(file, "it is missing"),
         _ => failed("read", file, why),
-    }
-}
-
-/// What went wrong, in words of our own: OpenDAL's name URLs and requests.
-fn cause(why: &opendal::Error) -> String {
-    let io = std::error::Error::source(why).and_then(|source| source.downcast_ref::<std::io::Error>());
-    match (why.kind(), io) {
-        (ErrorKind::NotFound, _) => "there is no such bucket, folder or file".into(),
-        (ErrorKind::PermissionDenied, _) => "the router may not do that there".into(),
-        (ErrorKind::ConfigInvalid, _) => "bucket, endpoint, region or key are not as they must be".into(),
-        (ErrorKind::RateLimited, _) => "it asks for fewer requests".into(),
-        (_, Some(io)) => io.to_string(),
-        (ErrorKind::Unexpected, None) => "it cannot be reached, or answers something else than it should".into(),
-        (kind, None) => format!("it does not work: {kind}"),
     }
 }
 

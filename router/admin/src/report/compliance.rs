@@ -60,6 +60,7 @@ impl Reports {
                     unknown: self::unknown(counts),
                 })
                 .collect(),
+            audit: None,
         })
     }
 }

@@ -29,6 +29,7 @@ use std::time::Duration;
 use dnc_core::catalog::Change;
 use dnc_core::ids::RegistryId;
 use dnc_core::registry::{Outcome, Registry, RegistryKind, SyncRecord, Trigger};
+use dnc_read::actor;
 use dnc_read::clock;
 use dnc_read::cluster::SharedCluster;
 use parking_lot::Mutex;
@@ -47,7 +48,9 @@ use self::now::ProgressHandle;
 pub use self::options::SyncOptions;
 pub use self::pace::RateLimit;
 use self::seen::FetchedFiles;
-pub use self::source::{Location as SourceLocation, NOT_ALLOWED, SourceError, bucket};
+pub use self::source::{
+    Location as SourceLocation, NOT_ALLOWED, SourceError, bucket, client, lockable_bucket, object_storage_cause,
+};
 use self::work::{SyncResult, SyncRun};
 use crate::import::Imports;
 use crate::options::Options;
@@ -277,12 +280,12 @@ impl Syncs {
         info!(registry = registry.name, trigger = trigger.as_str(), "sync begins");
         let (syncs, registry) = (self.clone(), registry.clone());
         let started = Started { registry: registry.id, name: registry.name.clone(), sync };
-        tokio::spawn(async move {
+        tokio::spawn(actor::along(async move {
             let since_ms = lease.since_ms();
             let worked = syncs.work(&registry, lease, &now).await;
             syncs.end(&registry, sync, trigger, since_ms, worked).await;
             drop(place);
-        });
+        }));
         Ok(started)
     }
 

@@ -22,6 +22,7 @@ const PAST: &str = "removed opt-outs and ended exemptions, of which only the tim
 const UNKNOWN_LISTS: &str = "not all lists were asked in time; --dry-run tells which name the number";
 const LIST: &str = "a list names the number and nothing of the person; it ends when its source leaves it out";
 const RULE: &str = "a pattern that matches the number";
+const AUDIT: &str = "its checks, changes and calls are evidence, and are kept as the tenant's policy says; `dnc audit erase` removes them";
 const BACKUP: &str = "each holds what was kept when it was made, until it is deleted; after a restore, erase again";
 const DISK: &str = "nodes overwrite what was deleted when they next tidy up their logs and files";
 
@@ -56,11 +57,17 @@ impl Suppressions {
         }
         let checked = self.cluster.check(&[number], &Asker::tenant(tenant), "", deadline).await;
         let judged = checked.judgements.get(0).map(|judged| judged.judgement().clone());
-        Ok(shown(number, asked.dry_run, &erased, judged.as_ref()))
+        Ok(shown(number, asked.dry_run, &erased, judged.as_ref(), known.catalog.audit.log.is_some()))
     }
 }
 
-fn shown(number: PhoneNumber, dry_run: bool, erased: &Erased, judged: Option<&Judgement>) -> v1::EraseNumberResponse {
+fn shown(
+    number: PhoneNumber,
+    dry_run: bool,
+    erased: &Erased,
+    judged: Option<&Judgement>,
+    is_audited: bool,
+) -> v1::EraseNumberResponse {
     let rest = |kind: &str, count, name: &str, why: &str| v1::ErasureRest {
         kind: kind.into(),
         count,
@@ -85,6 +92,7 @@ fn shown(number: PhoneNumber, dry_run: bool, erased: &Erased, judged: Option<&Ju
             None => rest("list", 1, &one.registry, LIST),
         });
     }
+    rests.extend(is_audited.then(|| rest("audit", 0, "", AUDIT)));
     rests.extend([rest("backup", 0, "", BACKUP), rest("disk", 0, "", DISK)]);
     v1::EraseNumberResponse {
         phone_number: number.to_string(),

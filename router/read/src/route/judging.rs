@@ -83,6 +83,11 @@ pub fn judge_all(
 // === impl Judgements ===
 
 impl Judgements {
+    /// One judgement for so many numbers.
+    pub fn all(judgement: Judgement, numbers: usize) -> Judgements {
+        Judgements { distinct: vec![Arc::new(judgement.into())], of: vec![0; numbers] }
+    }
+
     /// How many numbers were judged.
     pub fn len(&self) -> usize {
         self.of.len()

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, HashMap};
 use dnc_core::block::{Block, BlockBuilder, BlockId};
 use dnc_core::command::{Changed, Edit, Run, Seal, ShardCommand, ShardRefusal, ShardReply};
 use dnc_core::counts::Counts;
-use dnc_core::ids::{RequestId, ShardId, TenantId, VersionId};
+use dnc_core::ids::{Position, RequestId, ShardId, TenantId, VersionId};
+use dnc_core::journal::{JournalEntry, JournalPage, LogHead};
 use dnc_core::query::{ShardAnswer, ShardQuery};
 use jiff::civil::Date;
 
@@ -24,6 +25,10 @@ pub struct Shards {
     claims: HashMap<RequestId, u128>,
     /// What was counted, by request.
     pub counted: HashMap<RequestId, (TenantId, Date, Counts)>,
+    /// Batches of routers, and how many were ever taken.
+    journals: HashMap<ShardId, Vec<(Position, JournalEntry)>>,
+    batches: u64,
+    log_head: LogHead,
 }
 
 // === impl Shards ===
@@ -64,6 +69,22 @@ impl Shards {
                 self.claims.remove(request);
                 ShardReply::Done
             }
+            ShardCommand::Record { room: 0, .. } => ShardReply::Refused(ShardRefusal::JournalFull),
+            ShardCommand::Record { batch, .. } => {
+                self.batches += 1;
+                let entry = (Position { term: 1, index: self.batches }, JournalEntry::Batch(batch.clone()));
+                self.journals.entry(shard).or_default().push(entry);
+                ShardReply::Done
+            }
+            ShardCommand::Trim { through } => {
+                self.journals.entry(shard).or_default().retain(|(at, _)| at > through);
+                ShardReply::Done
+            }
+            ShardCommand::SetLogHead(head) if head.follows(&self.log_head) => {
+                self.log_head = head.clone();
+                ShardReply::Done
+            }
+            ShardCommand::SetLogHead(_) => ShardReply::Refused(ShardRefusal::Overtaken),
             other => panic!("no shard of this cluster knows {other:?}"),
         }
     }
@@ -79,6 +100,11 @@ impl Shards {
                 };
                 Some(ShardAnswer::Counts(self.counted.values().filter(asked).cloned().collect()))
             }
+            ShardQuery::Journal => {
+                let entries = self.journals.get(&shard).cloned().unwrap_or_default();
+                Some(ShardAnswer::Journal(JournalPage { entries, more: false }))
+            }
+            ShardQuery::LogHead => Some(ShardAnswer::LogHead(self.log_head.clone())),
             other => self.live.answer(shard, other),
         }
     }

@@ -5,6 +5,7 @@ use std::pin::Pin;
 use dnc_admin::backup::{Error, Progress};
 use dnc_proto::v1;
 use dnc_proto::v1::backup_service_server::BackupService;
+use dnc_read::actor;
 use futures::Stream;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -100,7 +101,7 @@ impl Service {
             // The caller may have left; the outcome is in the log as well.
             let _ = sender.send(last).await;
         };
-        tokio::spawn(told.instrument(span));
+        tokio::spawn(actor::along(told).instrument(span));
         let events: Events = Box::pin(ReceiverStream::new(events));
         named(events, request_id)
     }

@@ -22,7 +22,9 @@ impl CheckService for Service {
         let deadline = caller::deadline(request.metadata(), self.0.checks.deadline());
         let request_id = caller::grpc_request_id(request.metadata());
         let tenant = tenant(&self.0, request.metadata())?;
-        let asked = SingleCheck::read(tenant, request_id, request.into_inner()).map_err(|why| status(&why))?;
+        let session = request.extensions().get::<Session>().cloned();
+        let asked = SingleCheck::read(tenant, request_id, session.as_ref(), request.into_inner())
+            .map_err(|why| status(&why))?;
         let answer = self.0.checks.one(&asked.caller, asked.number, deadline).await;
         Ok(named(answer.into_prepared(&asked.correlation_id), &asked.caller.request_id))
     }
@@ -39,11 +41,12 @@ impl CheckService for Service {
         within_limit(&self.0, "items", request.items.len())?;
         let caller = caller::asker(tenant, request.brand, request.campaign)
             .and_then(|asker| Caller::new(Api::Grpc, request_id, asker, request.call_id, request.checked_by))
-            .map_err(|why| status(&why))?;
+            .map_err(|why| status(&why))?
+            .of(session.as_ref());
         telemetry::bulk(request.items.len());
         authentication::spend_all(session.as_ref(), request.items.len());
         let numbers = request.items.iter().map(|item| PhoneNumber::parse(&item.phone_number)).collect();
-        let judged = self.0.checks.many(&caller, numbers, deadline, "bulk").await;
+        let judged = self.0.checks.many(&caller, &[], numbers, deadline, "bulk").await;
         let response = bulk::response(request.items, judged, request.shared_evidence);
         Ok(named(response, &caller.request_id))
     }

@@ -11,6 +11,7 @@ macro_rules! call_span {
     };
 }
 
+mod audit;
 mod backup;
 mod bulk;
 mod check;
@@ -37,6 +38,7 @@ use dnc_core::ids::TenantId;
 use dnc_meta_client::trace::{Parent, TRACEPARENT};
 use dnc_proto::served::check_service_server::{self, CheckServiceServer};
 use dnc_proto::v1;
+use dnc_proto::v1::audit_service_server::AuditServiceServer;
 use dnc_proto::v1::backup_service_server::BackupServiceServer;
 use dnc_proto::v1::cluster_service_server::ClusterServiceServer;
 use dnc_proto::v1::exemption_service_server::ExemptionServiceServer;
@@ -71,8 +73,9 @@ use crate::grpc_status::{name, named_error, status};
 const MAX_REQUEST_BYTES: usize = 16 << 20;
 
 /// The services that health reports on; the empty name is the whole process.
-const SERVICES: [&str; 13] = [
+const SERVICES: [&str; 14] = [
     "",
+    "dnc.v1.AuditService",
     "dnc.v1.BackupService",
     "dnc.v1.CheckService",
     "dnc.v1.ClusterService",
@@ -123,6 +126,9 @@ pub fn services(state: &State) -> Result<(Services, HealthReporter), tonic_refle
         )
         .add_service(ExemptionServiceServer::new(exemption::Service(state.clone())))
         .add_service(VersionServiceServer::new(versions::Service(state.clone())))
+        .add_service(
+            AuditServiceServer::new(audit::Service(state.clone())).max_decoding_message_size(MAX_REQUEST_BYTES),
+        )
         .add_service(health)
         .add_service(reflection)
         .add_service(older_reflection);

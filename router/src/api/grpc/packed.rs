@@ -29,7 +29,8 @@ pub async fn judge(
     within_limit(state, "numbers", request.numbers.len())?;
     let caller = caller::asker(tenant, request.brand, request.campaign)
         .and_then(|asker| Caller::new(Api::Grpc, request_id, asker, request.call_id, request.checked_by))
-        .map_err(|why| status(&why))?;
+        .map_err(|why| status(&why))?
+        .of(session);
     telemetry::bulk(request.numbers.len());
     authentication::spend_all(session, request.numbers.len());
     let judged = state.checks.packed(&caller, &request.numbers, deadline).await;

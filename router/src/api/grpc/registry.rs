@@ -6,6 +6,7 @@ use dnc_lists::import::Progress;
 use dnc_lists::registries::{Error, Found};
 use dnc_proto::v1;
 use dnc_proto::v1::registry_service_server::RegistryService;
+use dnc_read::actor;
 use futures::Stream;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -87,7 +88,7 @@ impl RegistryService for Service {
         let progress = Progress::new(sender.clone());
         let parts = request.into_inner();
         tokio::spawn(
-            async move {
+            actor::along(async move {
                 let outcome = imports.run(slot, parts, progress).await;
                 let last = match outcome {
                     Ok(result) => Ok(v1::ImportEvent { event: Some(v1::import_event::Event::Result(result)) }),
@@ -95,7 +96,7 @@ impl RegistryService for Service {
                 };
                 // The caller may have left; the outcome is in the log as well.
                 let _ = sender.send(last).await;
-            }
+            })
             .instrument(span),
         );
         let events: Self::ImportStream = Box::pin(ReceiverStream::new(events));

@@ -1,11 +1,12 @@
 //! `ReportService`.
 
-use dnc_admin::report::{Period, ReportScope};
+use dnc_admin::report::ReportScope;
 use dnc_proto::v1;
 use dnc_proto::v1::report_service_server::ReportService;
 use tonic::{Request, Response, Status};
 
 use super::{named, status, tenant};
+use crate::api::compliance;
 use crate::api::state::State;
 use crate::caller::grpc_request_id;
 
@@ -20,10 +21,7 @@ impl ReportService for Service {
     ) -> Result<Response<v1::ComplianceReport>, Status> {
         let request_id = grpc_request_id(request.metadata());
         let tenant = tenant(&self.0, request.metadata())?;
-        let request = request.into_inner();
-        let period = Period::parse(&request.start_date, &request.end_date).map_err(|why| status(&why))?;
-        let whose = ReportScope::asked(tenant, request.all_tenants).map_err(|why| status(&why))?;
-        let report = self.0.reports.compliance(whose, period).await.map_err(|why| status(&why))?;
+        let report = compliance::report(&self.0, tenant, request.get_ref()).await.map_err(|why| status(&why))?;
         Ok(named(report, &request_id))
     }
 

@@ -18,6 +18,7 @@ use super::direct::Admitted;
 use super::status;
 use crate::admission::Permit;
 use crate::api::checks::Checks;
+use crate::authentication::Session;
 use crate::caller::{self, Caller};
 use crate::telemetry::Api;
 
@@ -41,12 +42,17 @@ pub(super) struct Single {
 
 impl SingleCheck {
     /// Reads a request whose fields are all as they should be.
-    pub fn read(tenant: TenantId, request_id: String, request: v1::CheckRequest) -> Result<SingleCheck, Invalid> {
+    pub fn read(
+        tenant: TenantId,
+        request_id: String,
+        session: Option<&Session>,
+        request: v1::CheckRequest,
+    ) -> Result<SingleCheck, Invalid> {
         Invalid::limit("correlation_id", &request.correlation_id, MAX_ID_BYTES)?;
         let number = PhoneNumber::parse(&request.phone_number)
             .map_err(|error| Invalid::new("phone_number", answer::invalid_number(error).message))?;
         let asker = caller::asker(tenant, request.brand, request.campaign)?;
-        let caller = Caller::new(Api::Grpc, request_id, asker, request.call_id, request.checked_by)?;
+        let caller = Caller::new(Api::Grpc, request_id, asker, request.call_id, request.checked_by)?.of(session);
         Ok(SingleCheck { caller, number, correlation_id: request.correlation_id })
     }
 }
@@ -77,8 +83,8 @@ fn judge_alike(checks: Checks, calls: Vec<Single>) -> impl Stream<Item = Vec<Ans
         let is_last = calls.len() == 1 || deadline <= soon;
         // Of several calls nobody looks at a span.
         let parent = calls[0].call.parent.clone();
-        let until = if is_last { deadline } else { soon };
-        let judged = parent.around(checks.each(caller, &numbers, until, is_last)).await;
+        let asked: Vec<_> = calls.iter().map(|call| call.asked.caller.asked()).collect();
+        let judged = parent.around(checks.each(caller, &asked, &numbers, deadline, (!is_last).then_some(soon))).await;
         let (mut answers, mut left) = (Vec::with_capacity(calls.len()), Vec::new());
         for (call, answer) in calls.into_iter().zip(judged) {
             if is_last || answer.verdict() != Verdict::Unknown(Cause::Unavailable) {
@@ -108,7 +114,8 @@ impl Single {
     #[allow(clippy::result_large_err)] // tonic's own error type.
     pub fn read(mut call: Admitted, request: v1::CheckRequest, usual: Duration) -> Result<Single, Status> {
         let request_id = std::mem::take(&mut call.request_id);
-        let asked = SingleCheck::read(call.tenant, request_id, request).map_err(|why| status(&why))?;
+        let asked =
+            SingleCheck::read(call.tenant, request_id, call.session.as_ref(), request).map_err(|why| status(&why))?;
         call.time = rounded(call.time, usual);
         Ok(Single { call, asked })
     }

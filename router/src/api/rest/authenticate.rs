@@ -8,6 +8,7 @@ use axum::http::{HeaderValue, Method, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use dnc_proto::{API_KEY, TENANT_KEY};
+use dnc_read::actor;
 
 use super::problem::Problem;
 use crate::api::state::State;
@@ -48,7 +49,7 @@ pub async fn authenticate(Shared(state): Shared<State>, mut request: Request, ne
     }
     let response = tokio::select! {
         biased;
-        response = next.run(request) => response,
+        response = actor::acting(Arc::clone(session.name()), next.run(request)) => response,
         why = session.clone().ended() => return Problem::of(&why.meanwhile(is_check)).into_response(),
     };
     match session.recheck() {

@@ -4,6 +4,7 @@ use axum::Json;
 use axum::extract::State as Shared;
 use dnc_admin::backup::{Error, Progress};
 use dnc_proto::v1;
+use dnc_read::actor;
 use serde::Deserialize;
 use tokio::sync::mpsc;
 use tracing::Instrument;
@@ -134,7 +135,7 @@ where
     F: Future<Output = Result<v1::BackupResult, Error>> + Send,
 {
     let (sender, _caller) = mpsc::channel(1);
-    let running = tokio::spawn(async move { work(Progress::new(sender)).await }.in_current_span());
+    let running = tokio::spawn(actor::along(async move { work(Progress::new(sender)).await }).in_current_span());
     let done = running.await.map_err(|_| Problem::of(&Error::Unexpected))?;
     done.map(Json).map_err(|why| Problem::of(&why))
 }

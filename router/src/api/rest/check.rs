@@ -29,11 +29,11 @@ use crate::telemetry::{self, Api};
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct CheckParams {
-    /// The caller's id of the call; comes back, and stands in traces.
+    /// The caller's id of the call; comes back, and stands in traces and in the audit log.
     #[serde(default)]
     #[param(max_length = 128)]
     call_id: String,
-    /// Who asks, for traces.
+    /// Who asks, for traces and the audit log.
     #[serde(default)]
     #[param(max_length = 128)]
     checked_by: String,
@@ -54,11 +54,11 @@ pub struct CheckParams {
 pub struct CheckBody {
     #[schema(value_type = PhoneText)]
     phone_number: String,
-    /// The caller's id of the call; comes back, and stands in traces.
+    /// The caller's id of the call; comes back, and stands in traces and in the audit log.
     #[serde(default)]
     #[schema(max_length = 128)]
     call_id: String,
-    /// Who asks, for traces.
+    /// Who asks, for traces and the audit log.
     #[serde(default)]
     #[schema(max_length = 128)]
     checked_by: String,
@@ -80,11 +80,11 @@ pub struct BulkBody {
     /// The numbers. What is none gets its own error, and the rest is answered.
     #[schema(min_items = 1, example = json!(["+12015550100"]))]
     phone_numbers: Vec<String>,
-    /// The caller's id of the call; comes back, and stands in traces.
+    /// The caller's id of the call; comes back, and stands in traces and in the audit log.
     #[serde(default)]
     #[schema(max_length = 128)]
     call_id: String,
-    /// Who asks, for traces.
+    /// Who asks, for traces and the audit log.
     #[serde(default)]
     #[schema(max_length = 128)]
     checked_by: String,
@@ -116,12 +116,14 @@ pub async fn one_by_path(
     Shared(state): Shared<State>,
     Extension(id): Extension<RequestId>,
     Tenant(tenant): Tenant,
+    Authenticated(session): Authenticated,
     PhonePath(phone): PhonePath,
     Params(params): Params<CheckParams>,
 ) -> Result<Response, Problem> {
     let caller = caller::asker(tenant, params.brand, params.campaign)
         .and_then(|asker| Caller::new(Api::Rest, id.0, asker, params.call_id, params.checked_by))
-        .map_err(Problem::in_parameters)?;
+        .map_err(Problem::in_parameters)?
+        .of(session.as_ref());
     let number =
         PhoneNumber::parse(&phone).map_err(|why| Problem::not_a_number("phone", &invalid_number(why).message))?;
     Ok(answer(&state, &caller, number).await)
@@ -141,11 +143,13 @@ pub async fn one(
     Shared(state): Shared<State>,
     Extension(id): Extension<RequestId>,
     Tenant(tenant): Tenant,
+    Authenticated(session): Authenticated,
     Body(body): Body<CheckBody>,
 ) -> Result<Response, Problem> {
     let caller = caller::asker(tenant, body.brand, body.campaign)
         .and_then(|asker| Caller::new(Api::Rest, id.0, asker, body.call_id, body.checked_by))
-        .map_err(Problem::in_body)?;
+        .map_err(Problem::in_body)?
+        .of(session.as_ref());
     let number = PhoneNumber::parse(&body.phone_number)
         .map_err(|why| Problem::not_a_number("#/phone_number", &invalid_number(why).message))?;
     Ok(answer(&state, &caller, number).await)
@@ -170,7 +174,8 @@ pub async fn many(
 ) -> Result<Response, Problem> {
     let caller = caller::asker(tenant, body.brand, body.campaign)
         .and_then(|asker| Caller::new(Api::Rest, id.0, asker, body.call_id, body.checked_by))
-        .map_err(Problem::in_body)?;
+        .map_err(Problem::in_body)?
+        .of(session.as_ref());
     let (count, max) = (body.phone_numbers.len(), state.options.max_bulk_rest);
     if count == 0 || count > max {
         let detail = format!("a bulk has 1 to {max} numbers, this one {count}");
@@ -180,7 +185,7 @@ pub async fn many(
     authentication::spend_all(session.as_ref(), count);
     let numbers = body.phone_numbers.iter().map(|text| PhoneNumber::parse(text)).collect();
     let deadline = Instant::now() + state.checks.deadline();
-    let judged = state.checks.many(&caller, numbers, deadline, "bulk").await;
+    let judged = state.checks.many(&caller, &[], numbers, deadline, "bulk").await;
     let json = bulk::write(&judged, &body.phone_numbers, &caller.call_id);
     Ok(([(CONTENT_TYPE, "application/json")], json).into_response())
 }

@@ -9,6 +9,7 @@ use dnc_lists::import::MAX_CHUNK_BYTES;
 use dnc_lists::import::Progress;
 use dnc_proto::v1;
 use dnc_proto::v1::import_request::Part;
+use dnc_read::actor;
 use futures::StreamExt;
 use prost::bytes::Bytes;
 use serde::Deserialize;
@@ -157,7 +158,7 @@ pub async fn import(
     let (sender, _events) = mpsc::channel(1);
     let imports = state.imports.clone();
     let running = async move { imports.run(slot, ReceiverStream::new(received), Progress::new(sender)).await };
-    let running = tokio::spawn(running.in_current_span());
+    let running = tokio::spawn(actor::along(running).in_current_span());
     let sending = async {
         let sent = match form {
             Ok(form) => send_form(&parts, header, form).await,

@@ -78,7 +78,7 @@ mod tests {
     #[test]
     fn no_request_is_cut_off_before_its_room_gives_up() {
         let options = Options { deadline_ms: 1_000, write_deadline_ms: 60_000, ..Options::default() };
-        for path in ["/api/v1/dnc/check", "/api/v1/dnc/suppression", "/api/v1/dnc/reports/compliance"] {
+        for path in ["/api/v1/dnc/check", "/api/v1/dnc/suppression", "/api/v1/dnc/stats"] {
             assert!(time_for(path, &options) > options.write_deadline() + READ, "{path}");
         }
         assert!(time_for(WARM, &options) > report::WARM + READ);

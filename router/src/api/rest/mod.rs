@@ -6,6 +6,7 @@
 //! included, is answered as `application/problem+json` (RFC 9457). Nothing here logs a path or a
 //! body: they hold phone numbers. Start at [`router`].
 
+mod audit;
 mod authenticate;
 mod backups;
 mod browser;
@@ -84,6 +85,7 @@ fn brief() -> Vec<OpenApiRouter<State>> {
         cluster::routes(),
         cluster_upgrade::routes(),
         erase::routes(),
+        audit::routes(),
     ]
 }
 
@@ -102,7 +104,15 @@ fn keyed() -> Vec<OpenApiRouter<State>> {
 
 /// What sends or receives for long, and limits its own time.
 fn long() -> Vec<OpenApiRouter<State>> {
-    vec![suppression_lists::long_routes(), import::routes(), versions::routes(), sync::routes(), backups::routes()]
+    vec![
+        suppression_lists::long_routes(),
+        import::routes(),
+        versions::routes(),
+        sync::routes(),
+        backups::routes(),
+        report::long_routes(),
+        audit::long_routes(),
+    ]
 }
 
 fn merged(parts: Vec<OpenApiRouter<State>>) -> OpenApiRouter<State> {

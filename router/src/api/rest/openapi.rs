@@ -52,7 +52,7 @@ pub const DOCUMENT: &str = "/api/v1/openapi.json";
 pub const PAGE: &str = "/api/v1/docs";
 
 /// What operations are sorted by, and what each is about.
-pub const TAGS: [(&str, &str); 11] = [
+pub const TAGS: [(&str, &str); 12] = [
     ("check", "May this number be called?"),
     ("suppression", "Opt-outs: who is not to be called."),
     ("rule", "Patterns that list numbers without naming them."),
@@ -62,6 +62,7 @@ pub const TAGS: [(&str, &str); 11] = [
     ("tenant", "Who asks, and which lists must cover a number for them."),
     ("key", "API keys: who may call, and what they may do."),
     ("report", "What was checked and found."),
+    ("audit", "Records of checks, changes and calls, and their proofs."),
     ("cluster", "How the cluster stands, and which replicas move where. For operators."),
     ("process", "This router: life, readiness, metrics."),
 ];

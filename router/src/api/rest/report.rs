@@ -2,8 +2,11 @@
 
 use axum::Json;
 use axum::extract::State as Shared;
-use dnc_admin::report::{Period, ReportScope};
+use axum::http::header::CONTENT_SECURITY_POLICY;
+use axum::response::{Html, IntoResponse, Response};
+use dnc_admin::report::ReportScope;
 use dnc_proto::v1;
+use dnc_read::failure::Invalid;
 use serde::Deserialize;
 use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
@@ -12,6 +15,7 @@ use utoipa_axum::routes;
 use super::openapi::TenantHeader;
 use super::problem::Problem;
 use super::read::{Body, Params, Tenant};
+use crate::api;
 use crate::api::state::State;
 
 /// Parameters of a compliance report.
@@ -30,6 +34,14 @@ pub struct ComplianceParams {
     /// All tenants together, which only the tenant `default` may ask for.
     #[serde(default)]
     all_tenants: bool,
+    /// How long the records of the audit log may be read, seconds; without it, 3. If that is too short, `audit.complete` is false.
+    #[serde(default)]
+    #[param(maximum = 3600)]
+    audit_time_s: u32,
+    /// `html` is one page that prints well; without it, `json`.
+    #[serde(default)]
+    #[param(pattern = "^(json|html)?$")]
+    format: String,
 }
 
 /// Parameters of the statistics.
@@ -44,14 +56,15 @@ pub struct StatsParams {
 
 /// The routes.
 pub fn routes() -> OpenApiRouter<State> {
-    OpenApiRouter::new()
-        .routes(routes!(compliance))
-        .routes(routes!(stats))
-        .routes(routes!(filters))
-        .routes(routes!(warm))
+    OpenApiRouter::new().routes(routes!(stats)).routes(routes!(filters)).routes(routes!(warm))
 }
 
-/// What was checked in a period, and how old the lists are now.
+/// The routes of what takes long.
+pub fn long_routes() -> OpenApiRouter<State> {
+    OpenApiRouter::new().routes(routes!(compliance))
+}
+
+/// What was checked in a period, which calls had no fitting check, and how old the lists were.
 #[utoipa::path(
     get,
     path = "/api/v1/dnc/reports/compliance",
@@ -59,7 +72,7 @@ pub fn routes() -> OpenApiRouter<State> {
     tag = "report",
     params(ComplianceParams, TenantHeader),
     responses(
-        (status = 200, description = "The report.", body = v1::ComplianceReport),
+        (status = 200, description = "The report.", content((v1::ComplianceReport = "application/json"), (String = "text/html"))),
         (status = 409, description = "All tenants were asked for, by one that may not."),
     )
 )]
@@ -67,10 +80,18 @@ pub async fn compliance(
     Shared(state): Shared<State>,
     Tenant(tenant): Tenant,
     Params(params): Params<ComplianceParams>,
-) -> Result<Json<v1::ComplianceReport>, Problem> {
-    let period = Period::parse(&params.start_date, &params.end_date).map_err(Problem::in_parameters)?;
-    let whose = ReportScope::asked(tenant, params.all_tenants).map_err(Problem::in_parameters)?;
-    state.reports.compliance(whose, period).await.map(Json).map_err(Problem::in_parameters)
+) -> Result<Response, Problem> {
+    let ComplianceParams { start_date, end_date, all_tenants, audit_time_s, format } = params;
+    if !["", "json", "html"].contains(&format.as_str()) {
+        return Err(Problem::field("format", &Invalid::new("format", "must be json or html")));
+    }
+    let asked = v1::ComplianceRequest { start_date, end_date, all_tenants, audit_time_s };
+    let report = api::compliance::report(&state, tenant, &asked).await.map_err(Problem::in_parameters)?;
+    if format != "html" {
+        return Ok(Json(report).into_response());
+    }
+    let policy = [(CONTENT_SECURITY_POLICY, "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'")];
+    Ok((policy, Html(dnc_audit::html::page(&report))).into_response())
 }
 
 /// What is held now, and what was checked today.

@@ -16,7 +16,7 @@ use jiff::civil::Date;
 pub use self::error::{Again, SourceError};
 pub use self::http::{ask, client};
 pub use self::location::Location;
-pub use self::s3::bucket;
+pub use self::s3::{bucket, lockable_bucket, object_storage_cause};
 use super::download::Download;
 use super::options::SyncOptions;
 use super::pace::RateLimit;

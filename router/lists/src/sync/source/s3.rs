@@ -99,8 +99,24 @@ pub fn bucket(
     options: &SyncOptions,
     limit: &RateLimit,
 ) -> Result<Operator, SourceError> {
+    open(opendal::services::S3::default(), place, key, options, limit)
+}
+
+/// The same with the environment's keys, for a bucket that may have Object Lock: that takes no upload without a checksum.
+pub fn lockable_bucket(place: &Location, options: &SyncOptions) -> Result<Operator, SourceError> {
+    let builder = opendal::services::S3::default().checksum_algorithm("crc32c");
+    open(builder, place, None, options, &RateLimit::new(u16::MAX))
+}
+
+fn open(
+    builder: opendal::services::S3,
+    place: &Location,
+    key: Option<&str>,
+    options: &SyncOptions,
+    limit: &RateLimit,
+) -> Result<Operator, SourceError> {
     let bucket = place.url().host_str().unwrap_or_default();
-    let mut builder = opendal::services::S3::default().bucket(bucket).root(&place.path());
+    let mut builder = builder.bucket(bucket).root(&place.path());
     if !options.s3_endpoint.is_empty() {
         builder = builder.endpoint(&options.s3_endpoint);
     }
@@ -135,5 +151,19 @@ fn sort_out(error: &opendal::Error, doing: &str) -> SourceError {
         ErrorKind::Unexpected if error.is_temporary() => later("the connection broke, or it could not answer"),
         ErrorKind::Unexpected => later("it answers something else than object storage does"),
         kind => never(&format!("it does not work: {kind}")),
+    }
+}
+
+/// The same for a place that is written to, and is not tried again.
+pub fn object_storage_cause(why: &opendal::Error) -> String {
+    let io = std::error::Error::source(why).and_then(|source| source.downcast_ref::<std::io::Error>());
+    match (why.kind(), io) {
+        (ErrorKind::NotFound, _) => "there is no such bucket, folder or file".into(),
+        (ErrorKind::PermissionDenied, _) => "the router may not do that there".into(),
+        (ErrorKind::ConfigInvalid, _) => "bucket, endpoint, region or key are not as they must be".into(),
+        (ErrorKind::RateLimited, _) => "it asks for fewer requests".into(),
+        (_, Some(io)) => io.to_string(),
+        (ErrorKind::Unexpected, None) => "it cannot be reached, or answers something else than it should".into(),
+        (kind, None) => format!("it does not work: {kind}"),
     }
 }

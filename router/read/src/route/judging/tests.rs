@@ -65,13 +65,8 @@ fn view() -> Arc<View> {
             registry(PARTNER, RegistryKind::Partner, Some(Coverage::Everywhere(source("d", date(2026, 11, 1))))),
         ],
         tenants: [
-            Tenant { id: DEFAULT_TENANT_ID, name: "default".into(), terms: Terms::everything(), edition: 1 },
-            Tenant {
-                id: SMALL,
-                name: "small".into(),
-                terms: Terms { holds: small, ..Terms::everything() },
-                edition: 1,
-            },
+            Tenant::new(DEFAULT_TENANT_ID, "default", Terms::everything()),
+            Tenant::new(SMALL, "small", Terms { holds: small, ..Terms::everything() }),
         ]
         .into_iter()
         .collect(),

@@ -2,6 +2,7 @@
 
 use std::future::Future;
 
+use dnc_audit::Asked;
 use dnc_core::verdict::Asker;
 use dnc_proto::{Preparing, v1};
 use dnc_read::answer::{self, WRITTEN};
@@ -55,11 +56,12 @@ pub(super) fn judge(
         let first = batch.first().map(|request| request.text(of)).filter(|text| text.len() <= MAX_ID_BYTES)?;
         batch.iter().all(|request| same(request.text(of), first)).then(|| first.to_owned())
     };
-    let call_id = shared(|r| &r.call_id).unwrap_or_default();
-    let checked_by = shared(|r| &r.checked_by).unwrap_or_default();
+    let (call_id, checked_by) = (shared(|r| &r.call_id), shared(|r| &r.checked_by));
+    let are_alike = call_id.is_some() && checked_by.is_some();
+    let (call_id, checked_by) = (call_id.unwrap_or_default(), checked_by.unwrap_or_default());
     let said = |of: fn(&v1::CheckRequest) -> &String| shared(of).filter(|text| !text.is_empty());
     let asker = Asker { tenant, brand: said(|r| &r.brand), campaign: said(|r| &r.campaign) };
-    let caller = Caller { api: Api::Stream, request_id, call_id, checked_by, asker };
+    let caller = Caller { api: Api::Stream, request_id, call_id, checked_by, asker, key: None }.of(session.as_ref());
     async move {
         if let Some(session) = session {
             // A stream that asks faster than its key may is held up, and not refused.
@@ -70,7 +72,8 @@ pub(super) fn judge(
         }
         let numbers = batch.iter().map(|request| request.number).collect();
         let deadline = Instant::now() + checks.deadline();
-        let judged = checks.many(&caller, numbers, deadline, "stream").await;
+        let asked = if are_alike { Vec::new() } else { each_asked(&caller, &batch) };
+        let judged = checks.many(&caller, &asked, numbers, deadline, "stream").await;
         let together = Preparing::new(judged.revision, answer::moment(judged.checked_at));
         let mut answers = Vec::with_capacity(batch.len() * (PREFIX + WRITTEN));
         for (request, item) in batch.iter().zip(&judged.items) {
@@ -93,6 +96,17 @@ pub(super) fn judge(
         }
         answers.into()
     }
+}
+
+/// Who asks about each of the numbers of a batch. An id that is too long is in no record.
+fn each_asked<'a>(caller: &'a Caller, batch: &'a [Request]) -> Vec<Asked<'a>> {
+    let asked = |request: &'a Request| {
+        let id = |of: fn(&v1::CheckRequest) -> &String| {
+            Some(request.text(of)).filter(|id| id.len() <= MAX_ID_BYTES).unwrap_or("")
+        };
+        Asked { call_id: id(|r| &r.call_id), checked_by: id(|r| &r.checked_by), ..caller.asked() }
+    };
+    batch.iter().filter(|request| request.number.is_ok()).map(asked).collect()
 }
 
 /// The error of a request whose call id or caller is too long.

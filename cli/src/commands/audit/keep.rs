@@ -1,0 +1,126 @@
+//! What is recorded, and for how long.
+
+use anyhow::{Context, Result};
+use dnc_proto::v1::{AuditPolicy, AuditStatus, EraseAuditRequest, SetAuditPolicyRequest};
+use jiff::civil::Date;
+
+use crate::args::{Caller, Output};
+use crate::commands::{client, explain, plain};
+use crate::output::{self, thousands};
+
+#[derive(clap::Args)]
+pub struct Policy {
+    /// What becomes of checks. `strict` answers UNKNOWN unless the record is replicated.
+    #[arg(long, value_name = "HOW", value_parser = ["off", "best_effort", "strict"])]
+    recording: Option<String>,
+    /// Days that records of checks are kept.
+    #[arg(long, value_name = "DAYS", value_parser = clap::value_parser!(u32).range(1..))]
+    keep_checks: Option<u32>,
+    /// Days that records of changes are kept.
+    #[arg(long, value_name = "DAYS", value_parser = clap::value_parser!(u32).range(1..))]
+    keep_changes: Option<u32>,
+    /// Days that records of calls are kept.
+    #[arg(long, value_name = "DAYS", value_parser = clap::value_parser!(u32).range(1..))]
+    keep_calls: Option<u32>,
+    /// Keep records for fewer days than now: older ones are destroyed within the hour.
+    #[arg(long)]
+    shorten: bool,
+    /// Put a legal hold on the records, for this reason: nothing expires, and nobody is erased.
+    #[arg(long, value_name = "REASON", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    hold: Option<String>,
+    /// Lift the legal hold.
+    #[arg(long, conflicts_with = "hold")]
+    lift_hold: bool,
+    #[command(flatten)]
+    caller: Caller,
+}
+
+#[derive(clap::Args)]
+pub struct Erase {
+    /// The number.
+    number: String,
+    /// Count its records, and erase nothing.
+    #[arg(long)]
+    dry_run: bool,
+    /// Only records of this day (UTC) and later.
+    #[arg(long, value_name = "DATE")]
+    first_day: Option<Date>,
+    /// Only records of this day and earlier.
+    #[arg(long, value_name = "DATE")]
+    last_day: Option<Date>,
+    #[command(flatten)]
+    caller: Caller,
+}
+
+pub async fn status(caller: &Caller) -> Result<()> {
+    show(caller, &client(caller)?.audit_status().await.map_err(explain).context("ask for the audit log")?)
+}
+
+pub async fn close(caller: &Caller) -> Result<()> {
+    show(caller, &client(caller)?.close_audit().await.map_err(explain).context("close the audit log")?)
+}
+
+fn show(caller: &Caller, status: &AuditStatus) -> Result<()> {
+    if caller.output == Output::Json {
+        return output::json(status);
+    }
+    let log = if status.open { "open" } else { "none is open: give a router audit.place and audit.key_file" };
+    let mut lines = vec![("log", log.to_owned())];
+    if status.open {
+        lines.extend([
+            ("public key", status.public_key.clone()),
+            ("entries", thousands(status.entries)),
+            ("all archived at", plain(&status.archived_at)),
+            ("archive", if status.has_archive { "on this router" } else { "on other routers" }.into()),
+        ]);
+    }
+    lines.extend((!status.problem.is_empty()).then(|| ("problem", status.problem.clone())));
+    lines.push(("tenant", status.tenant.clone()));
+    output::fields(lines.into_iter().chain(policy(&status.policy.clone().unwrap_or_default())))
+}
+
+fn policy(policy: &AuditPolicy) -> [(&'static str, String); 3] {
+    let AuditPolicy { recording, keep_checks_days: checks, keep_changes_days: changes, keep_calls_days: calls, hold } =
+        policy;
+    let kept = format!("checks {checks} days, changes {changes}, calls {calls}");
+    [("recording", recording.clone()), ("kept", kept), ("legal hold", plain(hold))]
+}
+
+// === impl Policy ===
+
+impl Policy {
+    pub async fn run(self) -> Result<()> {
+        let request = SetAuditPolicyRequest {
+            recording: self.recording.unwrap_or_default(),
+            keep_checks_days: self.keep_checks.unwrap_or(0),
+            keep_changes_days: self.keep_changes.unwrap_or(0),
+            keep_calls_days: self.keep_calls.unwrap_or(0),
+            shorten: self.shorten,
+            hold: self.hold.or(self.lift_hold.then(String::new)),
+        };
+        let now =
+            client(&self.caller)?.set_audit_policy(request).await.map_err(explain).context("change the policy")?;
+        match self.caller.output {
+            Output::Json => output::json(&now),
+            Output::Text => output::fields(policy(&now)),
+        }
+    }
+}
+
+// === impl Erase ===
+
+impl Erase {
+    pub async fn run(self) -> Result<()> {
+        let [first_day, last_day] =
+            [self.first_day, self.last_day].map(|day| day.map(|day| day.to_string()).unwrap_or_default());
+        let request = EraseAuditRequest { phone_number: self.number, dry_run: self.dry_run, first_day, last_day };
+        let done = client(&self.caller)?.erase_audit(request).await.map_err(explain).context("erase the records")?;
+        if self.caller.output == Output::Json {
+            return output::json(&done);
+        }
+        let what = if done.dry_run { "would be erased" } else { "erased" };
+        output::line(format_args!("{} records in {} blocks {what}", thousands(done.records), thousands(done.blocks)))?;
+        output::note("proofs, exports and copies of the archive's keys that were made before still hold them");
+        Ok(())
+    }
+}

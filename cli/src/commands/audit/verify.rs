@@ -1,0 +1,185 @@
+//! Verifies a proof or an archive. With a path, no cluster is asked.
+
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use anyhow::{Context, Result, bail};
+use dnc_audit::Offline;
+use dnc_proof::checkpoint::Checkpoint;
+use dnc_proof::note::{PublicKey, Role};
+use dnc_proof::proof::{Proof, Proven};
+use dnc_proto::v1::AuditVerification;
+use jiff::Timestamp;
+use serde_json::json;
+
+use super::records::{list, what};
+use crate::args::{Caller, Output};
+use crate::commands::{client, explain, plain};
+use crate::output::{self, thousands};
+
+/// Exit code for what does not hold.
+const BROKEN: u8 = 1;
+/// No proof, key or checkpoint is larger.
+const MAX_FILE: u64 = 16 << 20;
+
+#[derive(clap::Args)]
+pub struct Verify {
+    /// The file of a proof, or an archive: its folder, or s3://bucket/path. Without it, a router verifies its own archive.
+    #[arg(requires = "public_key")]
+    path: Option<String>,
+    /// The log's public key, or a file with it. Take it from your own records, not from whoever hands you the proof.
+    #[arg(long, value_name = "KEY", value_parser = |text: &str| public_key(text, Role::Log), requires = "path")]
+    public_key: Option<PublicKey>,
+    /// The public key of a witness that must have signed, or a file with it.
+    #[arg(long, value_name = "KEY", value_parser = |text: &str| public_key(text, Role::Witness), requires = "path")]
+    witness: Vec<PublicKey>,
+    /// A checkpoint that was seen before, such as a witness's: the archive must begin with what it vouches for.
+    #[arg(long, value_name = "FILE", requires = "path")]
+    since: Vec<PathBuf>,
+    /// The routers' audit.key_file: with it the blocks of an archive are opened too.
+    #[arg(long, value_name = "FILE", requires = "path")]
+    open_with: Option<PathBuf>,
+    /// Where the keys of the archive are, if they have a place of their own.
+    #[arg(long, value_name = "PLACE", requires = "path")]
+    keys_place: Option<String>,
+    #[command(flatten)]
+    caller: Caller,
+}
+
+/// A public key as it is typed, or in a file.
+pub fn public_key(given: &str, role: Role) -> Result<PublicKey, String> {
+    let key: PublicKey = match given.parse() {
+        Ok(key) => key,
+        Err(why) if !Path::new(given).exists() => return Err(format!("there is no such file, and {why}")),
+        Err(_) => text(Path::new(given)).and_then(|text| Ok(text.parse()?)).map_err(|why| format!("{why:#}"))?,
+    };
+    match (key.role(), role) {
+        (Role::Log, Role::Witness) => Err("this is the key of a log, not of a witness".into()),
+        (Role::Witness, Role::Log) => Err("this is the key of a witness, not of a log".into()),
+        _ => Ok(key),
+    }
+}
+
+/// A small file, as it was before an editor or a mail gave it other line ends or a byte order mark.
+fn text(path: &Path) -> Result<String> {
+    let read = || {
+        let mut bytes = Vec::new();
+        std::io::Read::read_to_end(&mut std::io::Read::take(std::fs::File::open(path)?, MAX_FILE), &mut bytes)
+            .map(|_| bytes)
+    };
+    let bytes = read().with_context(|| format!("read {}", path.display()))?;
+    Ok(String::from_utf8_lossy(&bytes).trim_start_matches('\u{feff}').replace("\r\n", "\n"))
+}
+
+// === impl Verify ===
+
+impl Verify {
+    pub async fn run(self) -> Result<ExitCode> {
+        let (Some(place), Some(key)) = (&self.path, &self.public_key) else {
+            let found = client(&self.caller)?.verify_audit().await.map_err(explain).context("verify the archive")?;
+            return self.show_archive(&found);
+        };
+        if !place.contains("://") && !Path::new(place).is_dir() {
+            return self.proof(&text(Path::new(place))?, key);
+        }
+        let open = |file: &PathBuf| Checkpoint::open(&text(file)?, key).with_context(|| file.display().to_string());
+        let asked = Offline {
+            place,
+            keys_place: self.keys_place.as_deref(),
+            key_file: self.open_with.as_deref(),
+            key,
+            since: self.since.iter().map(open).collect::<Result<_>>()?,
+            witnesses: &self.witness,
+        };
+        self.show_archive(&dnc_audit::verify_offline(asked).await.context("verify the archive")?)
+    }
+
+    fn proof(&self, file: &str, key: &PublicKey) -> Result<ExitCode> {
+        if !self.since.is_empty() || self.open_with.is_some() || self.keys_place.is_some() {
+            bail!("--since, --open-with and --keys-place are for an archive, and this is a file");
+        }
+        let proof = Proof::decode(file);
+        let proven = match proof.as_ref().map_err(|why| *why).and_then(|proof| proof.verify(key)) {
+            Ok(proven) => proven,
+            Err(why) => return self.broken(&why.to_string()),
+        };
+        let mut witnessed = Vec::new();
+        for witness in &self.witness {
+            let Some(time) = proven.checkpoint.witnessed_by(witness) else {
+                return self.broken(&format!("the witness {} has not signed it", witness.name()));
+            };
+            let time = i64::try_from(time).ok().and_then(|time| Timestamp::from_second(time).ok());
+            witnessed.push(format!("{} at {}", witness.name(), time.unwrap_or_default()));
+        }
+        self.show_proven(proven, witnessed).map(|()| ExitCode::SUCCESS)
+    }
+
+    fn broken(&self, why: &str) -> Result<ExitCode> {
+        match self.caller.output {
+            Output::Json => output::json(&json!({ "holds": false, "why": why })),
+            Output::Text => output::line(format_args!("the proof does NOT hold: {why}")),
+        }?;
+        Ok(ExitCode::from(BROKEN))
+    }
+
+    fn show_proven(&self, proven: Proven<'_>, witnessed: Vec<String>) -> Result<()> {
+        let Proven { record, context, outcome, place, block, logged_at, .. } = proven;
+        let (record, tenant) =
+            (dnc_audit::shown(place, block.shelf.kind, &record, context, outcome), block.shelf.tenant);
+        if self.caller.output == Output::Json {
+            let all = json!({ "holds": true, "tenant": tenant, "record": record, "logged_at": logged_at, "witnessed": witnessed });
+            return output::json(&all);
+        }
+        let mut lines = vec![
+            ("record", record.id.clone()),
+            ("tenant", tenant),
+            ("time", record.at.clone()),
+            ("number", record.phone_number.clone()),
+            ("what", what(&record)),
+            ("reasons", record.reasons.join(", ")),
+        ];
+        for evidence in &record.evidence {
+            let file = (!evidence.file_sha256.is_empty())
+                .then(|| format!(", file {} with SHA-256 {}", evidence.file, evidence.file_sha256));
+            lines.push(("evidence", list(evidence) + &file.unwrap_or_default()));
+        }
+        lines.extend(record.details.iter().map(|(name, value)| (name.as_str(), value.clone())));
+        lines.extend([
+            ("call id", record.call_id.clone()),
+            ("checked by", record.checked_by.clone()),
+            ("brand", record.brand.clone()),
+            ("campaign", record.campaign.clone()),
+            ("key", record.key.clone()),
+            ("router", record.router.clone()),
+            ("in the log since", logged_at.to_string()),
+            ("witnessed by", witnessed.join(", ")),
+        ]);
+        output::line("the proof holds")?;
+        output::fields(
+            lines.into_iter().filter(|(_, value)| !value.is_empty()).map(|(name, value)| (name, plain(&value))),
+        )
+    }
+
+    fn show_archive(&self, found: &AuditVerification) -> Result<ExitCode> {
+        let code = if found.intact { ExitCode::SUCCESS } else { ExitCode::from(BROKEN) };
+        if self.caller.output == Output::Json {
+            return output::json(found).map(|()| code);
+        }
+        output::line(if found.intact { "the archive is intact" } else { "the archive is NOT intact" })?;
+        let how = if found.opened { "opened" } else { "as they are stored" };
+        let counts = [
+            ("entries", thousands(found.entries)),
+            (
+                "blocks",
+                format!("{}, {how}; {} more have expired", thousands(found.blocks), thousands(found.expired_blocks)),
+            ),
+            (
+                "records",
+                format!("{}, of which {} are erased", thousands(found.records), thousands(found.erased_records)),
+            ),
+        ];
+        let gaps = found.gaps.iter().map(|gap| ("gap", plain(&gap.message)));
+        output::fields(counts.into_iter().chain(gaps).chain(found.faults.iter().map(|fault| ("fault", plain(fault)))))?;
+        Ok(code)
+    }
+}

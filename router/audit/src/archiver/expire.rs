@@ -1,0 +1,60 @@
+//! Destroys the keys of blocks whose time is over, once the log says so.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use dnc_core::catalog::Change;
+use dnc_proof::entry::{Kind, Shelf, Statement};
+use dnc_read::decide;
+use jiff::civil::Date;
+
+use super::Archiver;
+use crate::Error;
+use crate::archive::Retention;
+use crate::archive::name::BLOCKS;
+
+// === impl Archiver ===
+
+impl Archiver {
+    /// Lets all expire that is due on this day.
+    pub async fn expire(self: &Arc<Self>, today: Date) -> Result<(), Error> {
+        let archive = &self.archive;
+        self.open().await?;
+        archive.place.sweep().await?;
+        archive.keys.place.sweep().await?;
+        for tenant in archive.place.list(BLOCKS).await? {
+            let retention = Retention::of(&self.cluster.known().catalog, &tenant, today);
+            for day in archive.days(&tenant).await? {
+                let is_due = |kind| retention.is_over(&Shelf { tenant: tenant.clone(), day, kind });
+                if retention.is_held() || !Kind::ALL.into_iter().any(is_due) {
+                    break;
+                }
+                self.expire_day(&tenant, day, today).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn expire_day(self: &Arc<Self>, tenant: &str, day: Date, today: Date) -> Result<(), Error> {
+        let mut blocks = self.archive.blocks(tenant, day).await?;
+        let mut retention = Retention::of(&self.cluster.known().catalog, tenant, today);
+        if blocks.keys().any(|name| retention.is_over(&name.shelf)) {
+            // Through the meta group's log: a router that is behind must not miss a hold.
+            let (_, known) = decide::propose(&self.cluster, &Change::Read, decide::deadline()).await?;
+            retention = Retention::of(&known.catalog, tenant, today);
+        }
+        blocks.retain(|name, _| !retention.is_held() && retention.is_over(&name.shelf));
+        if blocks.is_empty() {
+            return Ok(());
+        }
+        let shelves: BTreeSet<Shelf> = blocks.keys().map(|name| name.shelf.clone()).collect();
+        let before = self.log().await?.size();
+        self.say(shelves.into_iter().map(Statement::Expired).collect()).await?;
+        // A block that another router is adding just now may come after the statement.
+        for (name, generations) in blocks.iter().filter(|(name, _)| name.index < before) {
+            self.archive.delete(name, generations).await?;
+        }
+        tracing::info!(tenant, %day, blocks = blocks.len(), "records of the audit log have expired");
+        Ok(())
+    }
+}

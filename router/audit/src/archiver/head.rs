@@ -1,0 +1,74 @@
+//! The head of the log, which one shard keeps: what was added last, and how far the journals were taken by then.
+//!
+//! Routers take turns by it. Each prepares what comes next, and the shard takes the first head that was made from its own.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use dnc_core::codec;
+use dnc_core::command::{ShardCommand, ShardRefusal, ShardReply};
+use dnc_core::ids::{Position, ShardId};
+use dnc_core::journal::{HEAD_SHARD, LogHead};
+use dnc_core::query::{ShardAnswer, ShardQuery};
+use dnc_proof::merkle::Tree;
+use dnc_read::cluster::SharedCluster;
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use super::runs::Runs;
+use crate::Error;
+
+/// Time for a shard to answer, or to take a write.
+pub const ASK: Duration = Duration::from_secs(2);
+
+/// The head of the log.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Head {
+    #[serde(skip)]
+    version: u64,
+    /// The revision at which the log that it belongs to was opened.
+    pub since: u64,
+    /// The log before the last entries.
+    pub before: Tree,
+    /// These, so that anybody can write them into the archive if whoever added them has died.
+    pub entries: Vec<String>,
+    /// The log with them.
+    pub tree: Tree,
+    /// The last entry of each journal that is in the log.
+    pub taken: BTreeMap<ShardId, Position>,
+    /// The last revision whose change is.
+    pub revision: u64,
+    /// Which records of which routers are.
+    pub runs: Runs,
+    /// Who wrote it, and when, milliseconds since 1970.
+    pub by: u64,
+    pub at_ms: u64,
+    /// When all that waited was taken last.
+    pub drained_ms: u64,
+}
+
+// === impl Head ===
+
+impl Head {
+    /// The head as it is now.
+    pub async fn read(cluster: &SharedCluster) -> Result<Head, Error> {
+        let unreadable = || Error::Unreadable("the head of the audit log");
+        match cluster.query(HEAD_SHARD, &ShardQuery::LogHead, Instant::now() + ASK).await? {
+            ShardAnswer::LogHead(LogHead { version: 0, .. }) => Ok(Head::default()),
+            ShardAnswer::LogHead(LogHead { version, bytes }) => {
+                Ok(Head { version, ..codec::decode(&bytes).map_err(|_| unreadable())? })
+            }
+            _ => Err(unreadable()),
+        }
+    }
+
+    /// Puts it in the place of the one that it was made from. If it is [`Error::Overtaken`], an earlier attempt may have done so.
+    pub async fn write(&self, cluster: &SharedCluster) -> Result<(), Error> {
+        let command = ShardCommand::SetLogHead(LogHead { version: self.version + 1, bytes: codec::encode(self) });
+        match cluster.write(HEAD_SHARD, &command, Instant::now() + 2 * ASK).await? {
+            ShardReply::Done => Ok(()),
+            ShardReply::Refused(ShardRefusal::Overtaken) => Err(Error::Overtaken),
+            _ => Err(Error::Unreadable("the reply to a head of the audit log")),
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! Finds the log that the cluster records into, or opens it; and makes sure that the archive has all that was decided.
+
+use dnc_core::audit;
+use dnc_core::catalog::{Change, Refusal};
+use dnc_proof::checkpoint::Checkpoint;
+use dnc_proof::merkle::Tree;
+use dnc_proof::note::SigningKey;
+use dnc_read::cluster::can_answer;
+use dnc_read::decide::{self, ChangeError};
+
+use super::Archiver;
+use super::head::Head;
+use crate::Error;
+use crate::archive::log::{self, CHECKPOINT};
+use crate::archive::{Log, OWNER, PUBLIC_KEY, keys};
+
+/// The open log.
+pub struct Opened {
+    /// What signs it.
+    pub key: SigningKey,
+    /// The revision at which it was opened.
+    pub since: u64,
+    /// The id of this cluster.
+    pub cluster: String,
+}
+
+// === impl Archiver ===
+
+impl Archiver {
+    /// The open log, if this router's archive is that log's. If none is open, it is opened with this archive.
+    pub(super) async fn open(&self) -> Result<Opened, Error> {
+        let known = self.cluster.known();
+        let catalog = &known.catalog;
+        let founding = catalog.founding.as_ref().filter(|_| can_answer(catalog)).ok_or(Error::NotReady)?;
+        if catalog.level < audit::LEVEL {
+            return Err(ChangeError::Refused(Refusal::LevelTooLow { now: catalog.level, needed: audit::LEVEL }).into());
+        }
+        let (place, cluster) = (&self.archive.place, format!("{:032x}", founding.cluster));
+        let owner = place.read(OWNER).await?.map(|id| String::from_utf8_lossy(&id).trim().to_owned());
+        let signing = self.archive.keys.signing().await?;
+        if let Some(other) = owner.as_ref().filter(|owner| **owner != cluster)
+            && (*other != self.take_over || catalog.audit.log.is_some())
+        {
+            return Err(Error::OtherCluster(other.clone()));
+        }
+        if let Some(open) = &catalog.audit.log {
+            let key = signing.filter(|key| owner.is_some() && key.public().to_string() == open.key);
+            return Ok(Opened { key: key.ok_or(Error::OtherArchive)?, since: open.since, cluster });
+        }
+        let key = match signing {
+            Some(key) => key,
+            None if owner.is_some() => return Err(Error::missing(self.archive.keys.place.name(keys::SIGNING))),
+            None => self.archive.keys.create_signing(&format!("dnc/{:032x}", rand::random::<u128>())).await?,
+        };
+        place.write(PUBLIC_KEY, format!("{}\n", key.public()).into()).await?;
+        place.write(OWNER, format!("{cluster}\n").into()).await?;
+        let change = Change::OpenAudit { key: key.public().to_string() };
+        let (_, known) = decide::propose(&self.cluster, &change, decide::deadline()).await?;
+        tracing::info!(key = %key.public(), "the audit log is open");
+        Ok(Opened { key, since: known.catalog.audit.log.as_ref().ok_or(Error::Closed)?.since, cluster })
+    }
+
+    /// The log as the archive has it.
+    pub(super) async fn published(&self, key: &SigningKey) -> Result<Checkpoint, Error> {
+        let published = log::checkpoint(&self.archive.place, CHECKPOINT, key.public()).await?;
+        Ok(published.unwrap_or_else(|| Checkpoint::sign(Tree::default(), key)))
+    }
+
+    /// The log with all that the head has decided, which is written into the archive now if it is not there.
+    ///
+    /// The archive counts instead if the log was opened anew, or if it is ahead: then the head's shard was recovered without a majority,
+    /// or another router has gone on meanwhile. An archive that lacks what came before the head's last entries is not added to.
+    pub(super) async fn complete(&self, head: &Head, opened: &Opened) -> Result<Log, Error> {
+        let place = &self.archive.place;
+        let published = self.published(&opened.key).await?;
+        if head.since != opened.since || published.tree() == head.tree || published.tree().size > head.tree.size {
+            return Log::at(place, published).await;
+        }
+        let edge = log::edge(place, &head.before).await.map_err(|why| match why {
+            Error::Damaged { .. } => Error::damaged(
+                CHECKPOINT,
+                format!("the log has {} entries, and the archive only {}", head.tree.size, published.tree().size),
+            ),
+            why => why,
+        })?;
+        Log::publish(place, edge, &head.entries, &opened.key).await
+    }
+}

@@ -1,0 +1,141 @@
+//! The audit log: a record of every check, change and call, which can be proven years later. `docs/adr/0030` says why it is as it is,
+//! and `dnc_proof` has the formats.
+//!
+//! ```text
+//! checks, calls -> record/   -> journals of the shards --+
+//! opt-outs, exemptions -------> (with the change itself) +-> archiver/ -> archive/ -> search, prove, export, report, verify, erase
+//! changes of the catalog -----> the catalog -------------+
+//! ```
+//!
+//! Every router records, and needs nothing for it. Those that are given the archive also fill it and read it. Start at [`Audit`].
+
+mod archive;
+mod archiver;
+mod calls;
+mod erase;
+mod error;
+mod export;
+mod filter;
+mod options;
+mod policy;
+mod prove;
+mod record;
+mod report;
+mod search;
+pub mod telemetry;
+#[cfg(test)]
+mod tests;
+mod verify;
+mod words;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use dnc_core::access::Principal;
+use dnc_core::ids::TenantId;
+use dnc_lists::sync::SyncOptions;
+use dnc_proof::entry::CLUSTER;
+use dnc_read::cluster::SharedCluster;
+use tokio::sync::Semaphore;
+use tokio_util::sync::CancellationToken;
+
+use self::archive::Archive;
+use self::archiver::Archiver;
+pub use self::error::Error;
+pub use self::export::Format;
+pub use self::options::AuditOptions;
+pub use self::record::{Asked, Checked, Recorder};
+pub use self::report::html;
+pub use self::search::shown;
+pub use self::verify::{Offline, verify_offline};
+
+/// How long verifying, erasing, an export or a report may take.
+pub const LONG: Duration = Duration::from_secs(3_600);
+/// Those of them that run on a router at a time.
+const AT_ONCE: usize = 4;
+
+/// The audit log, as one router has it. Clones share it.
+#[derive(Clone)]
+pub struct Audit {
+    cluster: SharedCluster,
+    recorder: Recorder,
+    archiver: Option<Arc<Archiver>>,
+    slots: Arc<Semaphore>,
+    stop: CancellationToken,
+}
+
+/// Who reads the log.
+#[derive(Clone, Copy, Debug)]
+pub struct Reader {
+    /// The tenant that they call for.
+    pub tenant: TenantId,
+    /// Whether their key is one of the whole cluster.
+    pub may_see_cluster: bool,
+}
+
+// === impl Reader ===
+
+impl Reader {
+    /// Whoever calls for a tenant.
+    pub fn of(tenant: TenantId, by: &Principal) -> Reader {
+        Reader { tenant, may_see_cluster: by.tenant.is_none() }
+    }
+}
+
+// === impl Audit ===
+
+impl Audit {
+    /// Of a router that records and has no archive, until `stop`.
+    pub fn new(cluster: SharedCluster, options: &AuditOptions, stop: CancellationToken) -> Audit {
+        let recorder = Recorder::new(cluster.clone(), options.max_waiting_bytes);
+        Audit { cluster, recorder, archiver: None, slots: Arc::new(Semaphore::new(AT_ONCE)), stop }
+    }
+
+    /// The same with the archive, if the settings name one. Nothing is asked of it yet: a router answers checks without it.
+    pub fn with_archive(self, options: &AuditOptions, reaching: &SyncOptions) -> Result<Audit, Error> {
+        if options.place.is_empty() {
+            return Ok(self);
+        }
+        let archiver = Archiver::new(self.cluster.clone(), Archive::of(options, reaching)?, options, reaching)?;
+        Ok(Audit { archiver: Some(Arc::new(archiver)), ..self })
+    }
+
+    /// What takes the records of checks.
+    pub fn recorder(&self) -> &Recorder {
+        &self.recorder
+    }
+
+    /// Whether this router has the archive.
+    pub fn has_archive(&self) -> bool {
+        self.archiver.is_some()
+    }
+
+    /// Archives what waits in the journals, until the router stops.
+    pub async fn keep_archiving(self) {
+        if let Some(archiver) = &self.archiver {
+            self.stop.run_until_cancelled(archiver.run()).await;
+        }
+    }
+
+    fn archiver(&self) -> Result<&Arc<Archiver>, Error> {
+        self.archiver.as_ref().ok_or(Error::NoArchive)
+    }
+
+    /// The folder of the archive that somebody asks for.
+    fn folder(&self, reader: Reader, cluster: bool) -> Result<String, Error> {
+        match cluster {
+            true if reader.may_see_cluster => Ok(CLUSTER.into()),
+            true => Err(Error::NotTheirs),
+            false => words::folder(&self.cluster.known().catalog, Some(reader.tenant)),
+        }
+    }
+
+    /// Does what takes long, within its limits.
+    async fn bounded<T>(&self, limit: Duration, work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+        let _slot = self.slots.try_acquire().map_err(|_| Error::Busy)?;
+        match self.stop.run_until_cancelled(tokio::time::timeout(limit, work)).await {
+            Some(done) => done.map_err(|_| Error::TooSlow(limit))?,
+            None => Err(Error::Stopping),
+        }
+    }
+}

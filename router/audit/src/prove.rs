@@ -1,0 +1,40 @@
+//! Makes the proof of a record.
+
+use dnc_proof::entry::{Entry, Statement};
+use dnc_proof::merkle;
+use dnc_proof::proof::{InLog, Proof};
+use dnc_proto::v1;
+
+use crate::archive::name::{BlockName, RecordId};
+use crate::{Audit, Error, Reader};
+
+// === impl Audit ===
+
+impl Audit {
+    /// The proof of a record, signed by the witnesses that answer.
+    pub async fn prove(&self, reader: Reader, asked: v1::ProveRecordRequest) -> Result<v1::ProveRecordResponse, Error> {
+        let (RecordId(index, row), folder) = (asked.id.parse()?, self.folder(reader, asked.cluster)?);
+        let archiver = self.archiver()?;
+        let log = archiver.log().await?;
+        let entry = log.entry(index).await?.ok_or(Error::NoRecord)?;
+        let said = match Entry::decode(entry.as_bytes()).map(|entry| entry.says) {
+            Some(Statement::Block(said)) if said.shelf.tenant == folder => said,
+            _ => return Err(Error::NoRecord),
+        };
+        let name = BlockName::new(said.shelf.clone(), index, &merkle::leaf(entry.as_bytes()));
+        let keys = archiver.archive.keys.of_day(&folder, said.shelf.day).await?;
+        let generation = keys.get(&name).and_then(|generations| generations.last()).ok_or(Error::NoRecord)?;
+        let block = archiver.archive.open(&name, *generation, None).await?.ok_or(Error::NoRecord)?;
+        let path = log.path(merkle::inclusion(index, log.size())).await?;
+        let (checkpoint, missing_witnesses) = archiver.cosigned(&log).await;
+        let proof = tokio::task::spawn_blocking(move || {
+            if block.tree().root != said.root {
+                return Err(Error::damaged(name.path(), "its records are not those that the log names"));
+            }
+            Proof::of(&block, row, InLog { entry, index, path, checkpoint }).ok_or(Error::NoRecord)
+        });
+        let proof = proof.await??.encode();
+        self.note_read(&folder, "proof");
+        Ok(v1::ProveRecordResponse { proof, missing_witnesses })
+    }
+}

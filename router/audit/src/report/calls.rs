@@ -1,0 +1,211 @@
+//! Holds calls against checks and opt-outs: pure.
+//!
+//! The check that counts for a call is the last one of its number in the 31 days before, among those that were made for its brand and
+//! campaign or for any. The call is a violation unless that said CLEAR, no opt-out stood, and its lists were still young enough.
+
+use std::sync::Arc;
+
+use dnc_core::suppression::Scope;
+use dnc_proof::facts::Context;
+use dnc_proto::v1;
+
+use crate::archive::name::RecordId;
+use crate::words::moment;
+
+/// How long a check can count: 16 CFR 310.4(b)(3)(iv).
+pub const WINDOW_DAYS: u16 = 31;
+/// A check so shortly after a call was before it: dialers count whole seconds, on clocks of their own.
+const TOLERANCE_MS: u64 = 2_000;
+
+/// All that a report knows of one number.
+#[derive(Default)]
+pub struct Number {
+    pub calls: Vec<Call>,
+    pub opt_outs: Vec<OptOut>,
+}
+
+pub struct Call {
+    pub record: RecordId,
+    pub at_ms: u64,
+    pub call_id: Box<str>,
+    pub by: Arc<Context>,
+    /// The check that counts, as far as they were read.
+    pub check: Option<Check>,
+}
+
+#[derive(Clone, Copy)]
+pub struct Check {
+    pub record: RecordId,
+    pub at_ms: u64,
+    pub said: Said,
+}
+
+/// What a check has said.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Said {
+    /// From this time on one of its lists is too old.
+    Clear {
+        stale_ms: u64,
+    },
+    Listed,
+    Unknown,
+}
+
+/// An opt-out, or its removal: they come in any order.
+pub struct OptOut {
+    pub id: Box<str>,
+    pub scope: Option<Scope>,
+    pub from_ms: u64,
+    pub until_ms: u64,
+}
+
+// === impl Number ===
+
+impl Number {
+    /// Takes a call. One that was reported twice is one.
+    pub fn called(&mut self, call: Call) {
+        let at = self.calls.partition_point(|known| known.at_ms < call.at_ms);
+        if !self.calls[at..]
+            .iter()
+            .take_while(|known| known.at_ms == call.at_ms)
+            .any(|known| known.call_id == call.call_id)
+        {
+            self.calls.insert(at, call);
+        }
+    }
+
+    /// The opt-out of this id, of which nothing may be known yet.
+    pub fn opt_out(&mut self, id: &str) -> &mut OptOut {
+        let at = self.opt_outs.iter().position(|known| *known.id == *id).unwrap_or_else(|| {
+            self.opt_outs.push(OptOut { id: id.into(), scope: None, from_ms: u64::MAX, until_ms: u64::MAX });
+            self.opt_outs.len() - 1
+        });
+        &mut self.opt_outs[at]
+    }
+
+    /// Takes a check. If it is CLEAR while an opt-out stood: how long after that was asked for.
+    pub fn checked(&mut self, check: Check, by: &Context) -> Option<u64> {
+        let first = self.calls.partition_point(|call| call.at_ms + TOLERANCE_MS < check.at_ms);
+        let window = u64::from(WINDOW_DAYS) * 86_400_000;
+        for call in self.calls[first..].iter_mut().take_while(|call| call.at_ms <= check.at_ms + window) {
+            let fits = Scope::Brand(by.brand.clone()).holds_for(Some(&call.by.brand), None)
+                && Scope::Campaign(by.campaign.clone()).holds_for(None, Some(&call.by.campaign));
+            if fits && call.check.is_none_or(|known| (known.at_ms, known.record) < (check.at_ms, check.record)) {
+                call.check = Some(check);
+            }
+        }
+        let standing = self.standing(check.at_ms, by).filter(|_| matches!(check.said, Said::Clear { .. }));
+        standing.map(|opt_out| check.at_ms - opt_out.from_ms).max()
+    }
+
+    /// Whether an opt-out stood at the time of a call.
+    pub fn has_opted_out(&self, call: &Call) -> bool {
+        self.standing(call.at_ms, &call.by).next().is_some()
+    }
+
+    /// What is wrong with a call, if anything is.
+    pub fn violation(&self, call: &Call) -> Option<&'static str> {
+        match call.check.map(|check| check.said) {
+            None => Some("unchecked"),
+            Some(Said::Listed) => Some("listed"),
+            Some(Said::Unknown) => Some("unknown"),
+            Some(Said::Clear { .. }) if self.has_opted_out(call) => Some("opted_out"),
+            Some(Said::Clear { stale_ms }) => (call.at_ms >= stale_ms).then_some("stale"),
+        }
+    }
+
+    fn standing<'a>(&'a self, at_ms: u64, by: &'a Context) -> impl Iterator<Item = &'a OptOut> {
+        let holds = move |scope: &Scope| scope.holds_for(Some(&by.brand), Some(&by.campaign));
+        let stands =
+            move |one: &&OptOut| (one.from_ms..one.until_ms).contains(&at_ms) && one.scope.as_ref().is_some_and(holds);
+        self.opt_outs.iter().filter(stands)
+    }
+}
+
+// === impl Call ===
+
+impl Call {
+    /// As a violation of this kind.
+    pub fn shown(&self, number: u64, kind: &str) -> v1::Violation {
+        v1::Violation {
+            kind: kind.into(),
+            phone_number: format!("+{number}"),
+            called_at: moment(self.at_ms).to_string(),
+            call_id: self.call_id.to_string(),
+            call_record: self.record.to_string(),
+            check_record: self.check.map(|check| check.record.to_string()).unwrap_or_default(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const CALLED: u64 = 40 * 86_400_000;
+    const CLEAR: Said = Said::Clear { stale_ms: u64::MAX };
+
+    fn of_brand(brand: &str) -> Context {
+        Context { brand: brand.into(), ..Context::default() }
+    }
+
+    fn call() -> Call {
+        Call { record: RecordId(9, 0), at_ms: CALLED, call_id: "c".into(), by: Arc::new(of_brand("Acme")), check: None }
+    }
+
+    /// What becomes of a call for the brand Acme after these checks, each so long after it and for a brand.
+    fn judged(mut number: Number, checks: &[(i64, &str, Said)]) -> Option<&'static str> {
+        number.called(call());
+        for (after, brand, said) in checks {
+            let check = Check { record: RecordId(1, 0), at_ms: CALLED.saturating_add_signed(*after), said: *said };
+            number.checked(check, &of_brand(brand));
+        }
+        number.violation(&number.calls[0])
+    }
+
+    #[test]
+    fn the_last_fitting_check_before_a_call_decides() {
+        let window = -31 * 86_400_000;
+        for (checks, expected) in [
+            (vec![], Some("unchecked")),
+            (vec![(-5, "", CLEAR)], None),
+            (vec![(window, "acme", CLEAR)], None),
+            (vec![(window - 1, "", CLEAR)], Some("unchecked")),
+            (vec![(900, "", CLEAR)], None),
+            (vec![(9_000, "", CLEAR)], Some("unchecked")),
+            (vec![(-5, "other", CLEAR)], Some("unchecked")),
+            (vec![(-5, "", Said::Listed), (-9, "", CLEAR)], Some("listed")),
+            (vec![(-9, "", Said::Listed), (-5, "", CLEAR), (9_000, "", Said::Listed)], None),
+            (vec![(-5, "", Said::Unknown)], Some("unknown")),
+            (vec![(-5, "", Said::Clear { stale_ms: CALLED })], Some("stale")),
+        ] {
+            assert_eq!(
+                judged(Number::default(), &checks),
+                expected,
+                "{:?}",
+                checks.iter().map(|c| c.0).collect::<Vec<_>>()
+            );
+        }
+    }
+
+    #[test]
+    fn a_call_after_an_opt_out_is_a_violation_while_that_stands_for_its_brand() {
+        for (scope, until_ms, expected) in [
+            (Scope::Tenant, u64::MAX, Some("opted_out")),
+            (Scope::Brand("ACME".into()), u64::MAX, Some("opted_out")),
+            (Scope::Brand("other".into()), u64::MAX, None),
+            (Scope::Tenant, CALLED - 1, None),
+        ] {
+            let mut number = Number::default();
+            *number.opt_out("o") = OptOut { id: "o".into(), scope: Some(scope), from_ms: CALLED - 3, until_ms };
+            assert_eq!(judged(number, &[(-5, "", CLEAR)]), expected);
+        }
+    }
+
+    #[test]
+    fn a_call_that_is_reported_twice_is_one() {
+        let mut number = Number::default();
+        [call(), Call { call_id: "d".into(), ..call() }, call()].into_iter().for_each(|call| number.called(call));
+        assert_eq!(number.calls.len(), 2);
+    }
+}

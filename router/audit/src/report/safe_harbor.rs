@@ -1,0 +1,58 @@
+//! What records can show of the safe harbor, 16 CFR 310.4(b)(3). Written procedures and training are not in them.
+
+use dnc_core::registry::MAX_LIST_AGE_DAYS;
+use dnc_proto::v1;
+
+/// Each requirement, and how the records of a period stand to it.
+pub fn of(report: &v1::AuditReport, counted: &v1::ComplianceReport) -> Vec<v1::Safeguard> {
+    let is_federal =
+        |registry: &str| counted.list_ages.iter().any(|list| list.registry == registry && list.r#type == "federal");
+    let oldest = report.list_ages.iter().filter(|used| is_federal(&used.registry)).map(|used| used.age_days).max();
+    let opt_outs = report.opt_outs.unwrap_or_default();
+    let (recorded, calls) = (report.checks + report.erased_checks, report.calls);
+    let no_calls = "No calls were reported.";
+    vec![
+        safeguard(
+            "The national registry was at most 31 days old (iv)",
+            oldest.map(|days| {
+                let said = format!("The oldest federal list behind a CLEAR answer was {days} days old.");
+                (days <= MAX_LIST_AGE_DAYS.into(), said)
+            }),
+            "No CLEAR answer rested on a federal list.",
+        ),
+        safeguard(
+            "Each call had a check that allowed it (iv)",
+            (calls > 0).then(|| {
+                (report.violations == 0, format!("{} of {calls} reported calls had none.", report.violations))
+            }),
+            no_calls,
+        ),
+        safeguard(
+            "The company's own list was kept and honoured (iii)",
+            (calls > 0).then(|| {
+                let said =
+                    format!("{} opt-outs were added; {} calls came after one.", opt_outs.added, opt_outs.calls_after);
+                (opt_outs.calls_after == 0, said)
+            }),
+            no_calls,
+        ),
+        safeguard(
+            "Records of the process were kept (iv)",
+            (recorded + counted.total_checks > 0).then(|| {
+                let (checks, gaps) = (counted.total_checks, report.gaps.len());
+                let said =
+                    format!("{recorded} checks are recorded, and {checks} were counted; the log names {gaps} gaps.");
+                (gaps == 0 && recorded >= checks, said)
+            }),
+            "Nothing was checked.",
+        ),
+    ]
+}
+
+fn safeguard(requirement: &str, found: Option<(bool, String)>, nothing: &str) -> v1::Safeguard {
+    let (state, evidence) = match found {
+        Some((is_met, evidence)) => (if is_met { "met" } else { "not_met" }, evidence),
+        None => ("no_evidence", nothing.into()),
+    };
+    v1::Safeguard { requirement: requirement.into(), state: state.into(), evidence }
+}

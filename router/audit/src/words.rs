@@ -1,0 +1,297 @@
+//! What records say: verdicts, and changes of opt-outs, exemptions and the catalog, in the words of [`dnc_proof::facts`].
+
+use dnc_core::audit::{Actor, Policy};
+use dnc_core::catalog::{Catalog, Change};
+use dnc_core::ids::{RegistryId, TenantId, VersionId};
+use dnc_core::journal::Event;
+use dnc_core::registry::{Coverage, Settings, SyncRecord};
+use dnc_core::suppression::{Removal, Scope};
+use dnc_core::tenant::{AreaSet, Holds, Terms};
+use dnc_core::verdict::Verdict;
+use dnc_lists::sync::SourceLocation;
+use dnc_proof::entry::{CLUSTER, Gap};
+use dnc_proof::facts::{Context, Evidence, Outcome};
+use dnc_proto::v1;
+use dnc_read::answer::hex;
+use dnc_read::clock::time;
+use dnc_read::judgement::SharedJudgement;
+use jiff::Timestamp;
+use jiff::civil::Date;
+
+use crate::Error;
+
+/// Events that reports look for.
+pub const SUPPRESSED: &str = "opt_out_added";
+pub const RELEASED: &str = "opt_out_removed";
+pub const SYNCED: &str = "sync_ended";
+pub const GAP: &str = "gap";
+pub const RESUMED: &str = "router_resumed";
+
+/// The folder of the archive with the records of a tenant, or of the whole cluster.
+pub fn folder(catalog: &Catalog, tenant: Option<TenantId>) -> Result<String, Error> {
+    match tenant {
+        Some(id) => catalog.tenants.get(&id).map(|tenant| tenant.name.clone()).ok_or(Error::NotReady),
+        None => Ok(CLUSTER.into()),
+    }
+}
+
+/// A time, milliseconds since 1970, as a moment.
+pub fn moment(ms: u64) -> Timestamp {
+    i64::try_from(ms).ok().and_then(|ms| Timestamp::from_millisecond(ms).ok()).unwrap_or_default()
+}
+
+/// The other way round; 0 for what was before.
+pub fn millis(at: Timestamp) -> u64 {
+    u64::try_from(at.as_millisecond()).unwrap_or(0)
+}
+
+/// Its day, UTC.
+pub fn day(ms: u64) -> Date {
+    jiff::tz::Offset::UTC.to_datetime(moment(ms)).date()
+}
+
+/// When a day begins.
+pub fn midnight(day: Date) -> u64 {
+    jiff::tz::Offset::UTC.to_timestamp(day.into()).map_or(if day.year() < 0 { 0 } else { u64::MAX }, millis)
+}
+
+/// Who has made a change.
+pub fn by(actor: &Actor) -> Context {
+    Context { key: actor.key.clone(), router: actor.router.clone(), ..Context::default() }
+}
+
+/// A verdict.
+pub fn check(judged: &SharedJudgement) -> Outcome {
+    let (judgement, told) = (judged.judgement(), judged.told());
+    let evidence = |told: &v1::Evidence| {
+        let v1::Evidence {
+            registry,
+            listed,
+            version,
+            list_date,
+            file,
+            file_sha256,
+            suppression_id,
+            rule_id,
+            // The record of the rule has its description.
+            rule: _,
+            lifted,
+        } = told.clone();
+        Evidence { registry, listed, version, list_date, file, file_sha256, suppression_id, rule_id, lifted }
+    };
+    let exemption = told.exemption.clone().unwrap_or_default();
+    let outcome = Outcome {
+        verdict: judgement.verdict.to_string(),
+        cause: if let Verdict::Unknown(cause) = judgement.verdict { cause.as_str().into() } else { String::new() },
+        reasons: judgement.reasons.iter().map(|reason| reason.as_str().into()).collect(),
+        evidence: told.evidence.iter().map(evidence).collect(),
+        ..Outcome::of("check")
+    };
+    let missing = joined(told.missing.iter().map(|list| format!("{} {}", list.registry, list.fault).trim().to_owned()));
+    outcome.with("exemption_id", exemption.id).with("ground", exemption.ground).with("missing", missing)
+}
+
+/// What has become of an opt-out or an exemption.
+pub fn event(event: &Event, catalog: &Catalog) -> Outcome {
+    let ended = |name, removal: &Removal| {
+        Outcome::of(name).with("reason", &removal.reason).with("removed_by", &removal.removed_by)
+    };
+    match event {
+        Event::Suppressed { registry, scope, origin, added_ms, expires_ms, added_by } => {
+            let scope = match scope {
+                Scope::Tenant => "tenant".to_owned(),
+                Scope::Brand(name) => format!("brand {name}"),
+                Scope::Campaign(name) => format!("campaign {name}"),
+            };
+            Outcome::of(SUPPRESSED)
+                .with("registry", name_of(catalog, *registry))
+                .with("scope", scope)
+                .with("origin", origin.as_str())
+                .with("added_at", time(*added_ms))
+                .with("expires_at", maybe(expires_ms.map(time)))
+                .with("added_by", added_by)
+        }
+        Event::Released(removal) => ended(RELEASED, removal),
+        Event::Verified => Outcome::of("opt_out_verified"),
+        Event::Granted { exemption, granted_by, proof_sha256 } => Outcome::of("exemption_granted")
+            .with("ground", exemption.ground.as_str())
+            .with("since", exemption.since)
+            .with("expires_at", maybe(exemption.expires_ms.map(time)))
+            .with("granted_by", granted_by)
+            .with("proof_sha256", proof_sha256),
+        Event::Ended(removal) => ended("exemption_ended", removal),
+        Event::Erased => Outcome::of("words_erased"),
+    }
+}
+
+/// A change of the catalog. Neither the digest of an API key nor the key of a provider is in it.
+pub fn change(change: &Change, catalog: &Catalog) -> Outcome {
+    let of = Outcome::of;
+    let of_registry = |event, registry: &RegistryId| of(event).with("registry", name_of(catalog, *registry));
+    match change {
+        Change::CreateRegistry(new) => {
+            settings(of("registry_created").with("registry", &new.name).with("type", new.kind.as_str()), &new.settings)
+        }
+        Change::UpdateRegistry { registry, settings: now, .. } => {
+            settings(of_registry("registry_updated", registry), now)
+        }
+        Change::RetireRegistry { registry } => of_registry("registry_retired", registry),
+        Change::Activate { registry, version, from, .. } => {
+            let activated = of_registry("version_activated", registry).with("version", version);
+            content(activated.with("replaces", maybe(*from)), catalog, *registry, *version)
+        }
+        Change::EndSync { registry, record, .. } => sync(of_registry(SYNCED, registry), record),
+        Change::CreateTenant { name, terms: now } => terms(of("tenant_created").with("tenant", name), now, catalog),
+        Change::UpdateTenant { terms: now, .. } => terms(of("tenant_updated"), now, catalog),
+        Change::SetAuditPolicy { policy: now, .. } => policy(of("audit_policy_set"), now),
+        Change::CloseAudit => of("audit_closed"),
+        Change::AddRule(rule) => of("rule_added")
+            .with("rule_id", rule.id)
+            .with("type", rule.pattern.kind())
+            .with("pattern", &rule.pattern)
+            .with("description", &rule.description)
+            .with("author", &rule.author),
+        Change::RemoveRule { rule } => of("rule_removed").with("rule_id", rule),
+        Change::CreateKey(key) => of("key_created").with("api_key", key.principal()).with("role", key.role),
+        Change::RotateKey { key, ends_ms, successor } => of("key_rotated")
+            .with("api_key", successor.principal())
+            .with("replaces", key)
+            .with("ends_at", time(*ends_ms)),
+        Change::RevokeKey { key, .. } => of("key_revoked").with("api_key", key),
+        Change::RegisterNode { addresses, .. } => of("node_joined").with("address", &addresses.service),
+        Change::Announce { node, addresses, runs, .. } => {
+            of("node_changed").with("node", node).with("address", &addresses.service).with("release", runs)
+        }
+        Change::SetDuty { node, duty } => {
+            of("node_duty_set").with("node", node).with("duty", format!("{duty:?}").to_lowercase())
+        }
+        Change::RetireNode { node } => of("node_retired").with("node", node),
+        Change::ReportDamage { .. } => of("node_damaged"),
+        Change::GrantRepair { node } => of("node_repair_granted").with("node", node),
+        Change::Succeed { .. } => of("node_repaired"),
+        Change::AdoptPlan { id, purpose, moves } => {
+            of("plan_adopted").with("plan", id).with("why", &purpose.why).with("moves", moves.len())
+        }
+        Change::CancelPlan { id } => of("plan_cancelled").with("plan", id),
+        Change::FinishMove { step, .. } => {
+            of("replica_moved").with("shard", step.shard).with("from", step.from).with("to", step.to)
+        }
+        Change::DropMove { step, .. } => of("move_dropped").with("shard", step.shard),
+        Change::Recover { why, lost, shards, .. } => of("shards_recovered")
+            .with("why", why)
+            .with("lost_nodes", joined(lost))
+            .with("shards", joined(shards.iter().map(|left| left.shard))),
+        Change::BeginRestore { backup } => of("restore_begun").with("backup", backup),
+        Change::FinishRestore(restored) => of("restore_finished").with("backup", restored.backup),
+        Change::ConfirmRestore => of("restore_confirmed"),
+        Change::RaiseLevel { to } => of("level_raised").with("level", to),
+        Change::HoldLevel { at } => of("level_held").with("level", maybe(*at)),
+        // These come before any log is open, or leave no record.
+        Change::Found(_)
+        | Change::PlaceShards(_)
+        | Change::Read
+        | Change::BeginVersion { .. }
+        | Change::SealVersion { .. }
+        | Change::Summon { .. }
+        | Change::Discard { .. }
+        | Change::Forget { .. }
+        | Change::ClaimSync { .. }
+        | Change::ScheduleSync { .. }
+        | Change::RestorePart { .. }
+        | Change::Audited { .. }
+        | Change::OpenAudit { .. }
+        | Change::Archived { .. } => of("cluster_changed"),
+    }
+}
+
+/// A gap, as answers show it.
+pub fn gap(gap: &Gap) -> v1::AuditGap {
+    v1::AuditGap {
+        cause: gap.cause.as_str().into(),
+        router: gap.router.clone(),
+        from: gap.from.to_string(),
+        until: gap.until.map(|until| until.to_string()),
+        records: gap.records,
+        message: gap.to_string(),
+    }
+}
+
+fn settings(outcome: Outcome, settings: &Settings) -> Outcome {
+    let source = settings.fetch.as_ref().and_then(|fetch| SourceLocation::parse(&fetch.url).ok());
+    outcome
+        .with("enabled", settings.enabled)
+        .with("jurisdiction", &settings.jurisdiction)
+        .with("max_age_days", settings.max_age_days)
+        .with("months_after_purchase", settings.exemption_months.purchase)
+        .with("months_after_inquiry", settings.exemption_months.inquiry)
+        .with("source", maybe(source))
+        .with("schedule", maybe(settings.schedule.as_ref().map(|schedule| &schedule.cron)))
+        .with("waivers", if settings.waivers.is_empty() { String::new() } else { json(&settings.waivers) })
+}
+
+/// What a version holds, as long as the catalog still knows it.
+fn content(outcome: Outcome, catalog: &Catalog, registry: RegistryId, version: VersionId) -> Outcome {
+    let Some(content) = catalog.registries.get(&registry).and_then(|known| known.versions.get(&version)?.content())
+    else {
+        return outcome;
+    };
+    let (covers, sources) = match &content.coverage {
+        Coverage::Everywhere(source) => ("everywhere".into(), vec![source]),
+        Coverage::Areas(areas) => (joined(areas.keys()), areas.values().collect()),
+    };
+    let files = sources.iter().map(|source| format!("{} {} {}", source.list_date, hex(&source.sha256), source.file));
+    let files: std::collections::BTreeSet<String> = files.collect();
+    outcome.with("numbers", content.numbers).with("covers", covers).with("files", joined(files))
+}
+
+fn sync(outcome: Outcome, record: &SyncRecord) -> Outcome {
+    outcome
+        .with("trigger", record.trigger.as_str())
+        .with("started_at", time(record.started_ms))
+        .with("completed_at", time(record.completed_ms))
+        .with("status", record.outcome.as_str())
+        .with("added", record.added)
+        .with("removed", record.removed)
+        .with("unchanged", record.unchanged)
+        .with("version", maybe(record.version))
+        .with("message", &record.message)
+}
+
+fn terms(outcome: Outcome, terms: &Terms, catalog: &Catalog) -> Outcome {
+    let named = |(registry, areas): (&RegistryId, &AreaSet)| match areas {
+        AreaSet::All => name_of(catalog, *registry),
+        AreaSet::These(areas) => format!("{} ({})", name_of(catalog, *registry), joined(areas)),
+    };
+    let holds = match &terms.holds {
+        Holds::Everything => "everything".into(),
+        Holds::These(registries) => joined(registries.iter().map(named)),
+    };
+    let requires = joined(terms.requires.registries.iter().map(named));
+    outcome.with("holds", holds).with("requires_federal", terms.requires.federal).with("requires", requires)
+}
+
+fn policy(outcome: Outcome, policy: &Policy) -> Outcome {
+    outcome
+        .with("recording", policy.recording.as_str())
+        .with("keep_checks_days", policy.keep_checks)
+        .with("keep_changes_days", policy.keep_changes)
+        .with("keep_calls_days", policy.keep_calls)
+        .with("hold", maybe(policy.hold.as_ref()))
+}
+
+fn name_of(catalog: &Catalog, registry: RegistryId) -> String {
+    catalog.registries.get(&registry).map_or_else(|| registry.to_string(), |known| known.name.clone())
+}
+
+fn maybe(value: Option<impl ToString>) -> String {
+    value.map(|value| value.to_string()).unwrap_or_default()
+}
+
+fn joined(values: impl IntoIterator<Item = impl ToString>) -> String {
+    values.into_iter().map(|value| value.to_string()).collect::<Vec<_>>().join(", ")
+}
+
+/// A value as JSON.
+pub fn json(value: &impl serde::Serialize) -> String {
+    serde_json::to_string(value).expect("texts and numbers are JSON")
+}
