@@ -43,6 +43,7 @@ FORMATS = {
         lambda days: (datetime.now(timezone.utc) + timedelta(days=days)).strftime("%Y-%m-%dT%H:%M:%SZ")
     ),
     "date": st.integers(1, 300).map(lambda days: str(date.today() - timedelta(days=days))),
+    "time-or-day": st.sampled_from(["2026-12-21", "2026-12-21T14:30:00-05:00", "2031-01-01T00:00:00.5Z"]),
     # Only the server makes them, each for one search.
     "cursor": st.just(""),
     "mapping": st.just(""),
@@ -232,6 +233,8 @@ def body(path, fields):
         return {**fields, "items": [item(fields) for fields in fields["items"]]}
     if path.endswith(("/exemptions/bulk", "/exemptions/bulk-revoke")):
         return {**fields, "items": [exemption(fields) for fields in fields["items"]]}
+    if path.endswith("/dnc/calls"):
+        return {**fields, "calls": [{**call, "called_at": datetime.now(timezone.utc).isoformat()} for call in fields["calls"]]}
     if path.endswith("/cache/warm") and "shards" in fields:
         return {**fields, "shards": [shard % SHARDS for shard in fields["shards"]]}
     return entry(fields)

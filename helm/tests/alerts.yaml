@@ -219,3 +219,15 @@ DncDamagedAnswers:
 DncCountsLost:
   fires: {at: 20m, series: {dnc_counts_lost_total: 0x10 5x50}}
   quiet: {at: 20m, series: {dnc_counts_lost_total: 5x60}}
+
+DncAuditBehind:
+  fires: {at: 20m, series: {'dnc_audit_archived_timestamp_seconds{instance="a"}': 60x60}}
+  quiet: {at: 20m, series: {'dnc_audit_archived_timestamp_seconds{instance="a"}': 60x60, 'dnc_audit_archived_timestamp_seconds{instance="b"}': 0+60x60}}
+
+DncAuditGap:
+  fires: {at: 20m, series: {dnc_audit_gaps_total: 0x10 1x50}}
+  quiet: {at: 20m, series: {dnc_audit_gaps_total: 1x60}}
+
+DncAuditUnwitnessed:
+  fires: {at: 70m, series: {'dnc_audit_witness_signs{witness="w"}': "0x90"}}
+  quiet: {at: 70m, series: {'dnc_audit_witness_signs{witness="w"}': 0x50 1 0x40}}

@@ -33,6 +33,7 @@ fn all() -> BTreeMap<String, Golden> {
         ("catalog".into(), golden(values::catalog())),
         ("catalog-1".into(), golden(values::catalog_1())),
         ("catalog-2".into(), golden(values::catalog_2())),
+        ("catalog-4".into(), golden(values::catalog_4())),
         ("suppression".into(), golden(entries::suppression())),
         ("trace".into(), golden((entries::suppression(), values::removal()))),
         ("exemption".into(), golden(entries::exemption())),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use dnc_core::access::{KeyId, KeyRecord, Keys, Role};
 use dnc_core::area::Area;
+use dnc_core::audit::{Actor, Audit, OpenLog, Policy, Recording, Waiting};
 use dnc_core::block::{Block, BlockBuilder, BlockId};
 use dnc_core::catalog::{
     Catalog, Change, Duty, Founding, Lineage, Move, Moves, NewRegistry, NextIds, Node, NodeAddresses, PastPlan, Plan,
@@ -14,6 +15,7 @@ use dnc_core::command::{Addition, Edit, Run, ShardCommand};
 use dnc_core::counts::Counts;
 use dnc_core::exemption::Months;
 use dnc_core::ids::{Position, RegistryId, RequestId, ShardId, TenantId, VersionId};
+use dnc_core::journal::LogHead;
 use dnc_core::listfile::Format;
 use dnc_core::number::PhoneNumber;
 use dnc_core::record::Record;
@@ -267,6 +269,30 @@ pub fn catalog() -> Catalog {
     }
 }
 
+/// The same with what came with feature level 4.
+pub fn catalog_4() -> Catalog {
+    let waiting = Waiting { revision: 41, by: Some(actor()), tenant: Some(TENANT), change: Change::ConfirmRestore };
+    let audit = Audit {
+        log: Some(OpenLog { key: "log+1+k".into(), since: 40 }),
+        waiting: [(41, Arc::new(waiting))].into_iter().collect(),
+    };
+    Catalog { level: 4, audit, tenants: [Tenant { audit: policy(), ..tenant() }].into_iter().collect(), ..catalog_2() }
+}
+
+fn actor() -> Actor {
+    Actor { key: "ops 9".into(), router: "r:7400".into(), at_ms: 5 }
+}
+
+fn policy() -> Policy {
+    Policy {
+        recording: Recording::Strict,
+        keep_checks: 1,
+        keep_changes: 2,
+        keep_calls: 3,
+        hold: Some("a lawsuit".into()),
+    }
+}
+
 /// The same with what came with feature level 2.
 pub fn catalog_2() -> Catalog {
     let keys = Keys { revision: 40, all: [(KeyId(9), Arc::new(key()))].into_iter().collect() };
@@ -364,6 +390,10 @@ pub fn changes() -> Vec<Change> {
         Change::CreateKey(key()),
         Change::RotateKey { key: KeyId(9), ends_ms: 7, successor: key() },
         Change::RevokeKey { key: KeyId(9), now_ms: 8 },
+        Change::Audited { by: actor(), change: Box::new(Change::CloseAudit) },
+        Change::OpenAudit { key: "log+1+k".into() },
+        Change::Archived { through: 40 },
+        Change::SetAuditPolicy { tenant: TENANT, edition: 4, policy: policy() },
     ]
 }
 
@@ -442,5 +472,9 @@ pub fn commands() -> Vec<ShardCommand> {
         ShardCommand::GrantMany { grants: vec![(number, exemption())] },
         ShardCommand::RevokeMany { tenant, exemptions: vec![(number, RequestId(5))], removal: removal() },
         ShardCommand::Erase { number, tenant, dry_run: false },
+        ShardCommand::Audited { by: actor(), command: Box::new(ShardCommand::Suppress(addition())) },
+        ShardCommand::Record { batch: vec![1, 2], room: 9 },
+        ShardCommand::Trim { through: Position { term: 2, index: 9 } },
+        ShardCommand::SetLogHead(LogHead { version: 3, bytes: vec![1, 2] }),
     ]
 }

@@ -6,6 +6,7 @@ mod bundles;
 mod common;
 mod customers;
 mod erasing;
+mod journal;
 mod listing;
 mod making;
 mod model;

@@ -156,3 +156,9 @@ pub fn view(version: Option<VersionId>) -> View {
         unconfirmed: false,
     }
 }
+
+/// The same command, as routers give it while an audit log is open.
+pub fn audited(command: ShardCommand) -> ShardCommand {
+    let by = dnc_core::audit::Actor { key: "ops".into(), ..Default::default() };
+    ShardCommand::Audited { by, command: Box::new(command) }
+}

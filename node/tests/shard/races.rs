@@ -13,8 +13,8 @@ use dnc_node::shard::{Shard, ShardError};
 
 use crate::common::{LIMIT, Lone, until};
 use crate::making::{
-    INTERNAL, addition, bare, exemption, grant, number, numbers, removal, revoke, seal, stage, suppress, suppression,
-    view,
+    INTERNAL, addition, audited, bare, exemption, grant, number, numbers, removal, revoke, seal, stage, suppress,
+    suppression, view,
 };
 
 /// A replica whose log is applied step by step.
@@ -99,7 +99,7 @@ async fn what_the_log_holds_is_seen_before_it_is_applied_and_never_twice() {
     let steps = [
         // Which ones a revocation ends is known once it is applied.
         (revoke(1, 7, &[2]), ids(&[1]), ids(&[8])),
-        (suppress(1, 3), ids(&[1, 3]), ids(&[])),
+        (audited(suppress(1, 3)), ids(&[1, 3]), ids(&[])),
         (many, ids(&[1, 3, 6]), ids(&[])),
     ];
     let mut applied = 1;

@@ -1,12 +1,14 @@
 //! Makes the records of one number unreadable, by replacing the keys of their blocks. The log says so first.
 
+use std::sync::Arc;
+
 use dnc_core::catalog::Change;
 use dnc_core::ids::TenantId;
 use dnc_proof::block::Key;
 use dnc_proof::entry::Statement;
 use dnc_proto::v1;
 use dnc_read::{actor, clock, decide};
-use futures::{StreamExt, TryStreamExt, stream};
+use futures::{StreamExt, stream};
 use jiff::civil::Date;
 use tokio::time::Instant;
 
@@ -17,16 +19,6 @@ use crate::{Audit, Error, LONG, filter, words};
 
 /// Blocks that are read at a time.
 const AT_ONCE: usize = 8;
-
-/// A block with records of the number.
-struct Found {
-    name: BlockName,
-    generations: Vec<u32>,
-    /// What opens all others, and how many records are erased by it: now, and in all.
-    key: Key,
-    records: usize,
-    erased: usize,
-}
 
 // === impl Audit ===
 
@@ -40,23 +32,38 @@ impl Audit {
         let work = async {
             let folder = words::folder(&self.cluster.known().catalog, Some(tenant))?;
             self.refuse_held(&folder).await?;
-            let (log, false) = self.read(&folder, "erase", Instant::now() + 4 * CATCH_UP).await? else {
-                return Err(Error::Behind);
-            };
+            let mut log = self.all_of(&folder).await?;
             let mut done = v1::EraseAuditResponse { dry_run: asked.dry_run, ..v1::EraseAuditResponse::default() };
             for day in archive.days(&folder).await?.into_iter().filter(|day| days.contains(day)) {
-                // Also those that are not in the log: a router that died may have left one.
-                let blocks = archive.blocks(&folder, day).await?.into_iter();
-                let looked = blocks.map(|(name, generations)| find(archive, name, generations, number, asked.dry_run));
-                let mut looked = stream::iter(looked.collect::<Vec<_>>()).buffered(AT_ONCE);
-                while let Some(found) = looked.try_next().await? {
-                    let Some(found) = found else { continue };
-                    let is_logged = is_in(&log, &found.name).await?;
-                    if is_logged {
-                        (done.records, done.blocks) = (done.records + found.records as u64, done.blocks + 1);
+                let blocks = archive.blocks(&folder, day).await?;
+                if blocks.keys().any(|name| name.index >= log.size()) {
+                    // The record of the last read changes the head: what is not in the log after that never will be.
+                    log = self.all_of(&folder).await?;
+                }
+                let open = |(name, generations): (BlockName, Vec<u32>)| async move {
+                    let opened = archive.open(&name, *generations.last()?, Some(number)).await;
+                    Some((name, generations, opened))
+                };
+                let mut opened = stream::iter(blocks.into_iter().map(open).collect::<Vec<_>>()).buffered(AT_ONCE);
+                while let Some(next) = opened.next().await {
+                    let Some((name, generations, opened)) = next else { continue };
+                    if !log.has(&name).await? {
+                        // A router that died has left it, and nobody needs it.
+                        if !asked.dry_run && !matches!(opened, Ok(None)) {
+                            archive.delete(&name, &generations).await?;
+                        }
+                        continue;
                     }
+                    let Some(block) = opened? else {
+                        // An erasure that was broken off may have left some.
+                        delete_earlier(archive, &name, if asked.dry_run { &[] } else { &generations }).await?;
+                        continue;
+                    };
+                    let before = block.erased();
+                    let (key, erased) = tokio::task::spawn_blocking(move || block.without(number)).await?;
+                    (done.records, done.blocks) = (done.records + (erased - before) as u64, done.blocks + 1);
                     if !asked.dry_run {
-                        self.replace(found, is_logged).await?;
+                        self.replace(&name, &generations, &key, erased).await?;
                     }
                 }
             }
@@ -65,54 +72,34 @@ impl Audit {
         self.bounded(LONG, work).await
     }
 
+    /// The log with all that is recorded by now.
+    async fn all_of(&self, folder: &str) -> Result<Arc<Log>, Error> {
+        let (log, behind) = self.read(folder, "erase", Instant::now() + 4 * CATCH_UP).await?;
+        if behind { Err(Error::Behind) } else { Ok(log) }
+    }
+
     /// Through the meta group's log: a router that is behind must not miss a hold.
     async fn refuse_held(&self, folder: &str) -> Result<(), Error> {
         let (_, known) = decide::propose(&self.cluster, &Change::Read, decide::deadline()).await?;
         if Retention::of(&known.catalog, folder, clock::today()).is_held() { Err(Error::Held) } else { Ok(()) }
     }
 
-    async fn replace(&self, found: Found, is_logged: bool) -> Result<(), Error> {
-        let (archiver, Found { name, generations, key, erased, .. }) = (self.archiver()?, found);
-        let keys = &archiver.archive.keys;
-        if is_logged {
-            self.refuse_held(&name.shelf.tenant).await?;
-            let said = Statement::Erased { block: name.index, records: erased as u64, by: actor::current().key };
-            archiver.say(vec![said]).await?;
-        }
-        let next = generations.last().map_or(0, |last| last + 1);
-        if !keys.create_key(&name, next, &key).await? {
+    /// Puts a key in the place of a block's own, by which so many of its records are erased in all.
+    async fn replace(&self, name: &BlockName, generations: &[u32], key: &Key, erased: usize) -> Result<(), Error> {
+        let archiver = self.archiver()?;
+        self.refuse_held(&name.shelf.tenant).await?;
+        archiver
+            .say(vec![Statement::Erased { block: name.index, records: erased as u64, by: actor::current().key }])
+            .await?;
+        let (keys, next) = (&archiver.archive.keys, generations.last().map_or(0, |last| last + 1));
+        if !keys.create_key(name, next, key).await? {
             return Err(Error::Overtaken);
         }
         // Others may have gone past this generation meanwhile, and deleted it: then this one has brought their person back.
-        let now = keys.of_day(&name.shelf.tenant, name.shelf.day).await?.remove(&name).unwrap_or_default();
-        delete_earlier(&archiver.archive, &name, &now).await?;
+        let now = keys.generations(name).await?;
+        delete_earlier(&archiver.archive, name, &now).await?;
         if now.last() == Some(&next) { Ok(()) } else { Err(Error::Overtaken) }
     }
-}
-
-async fn is_in(log: &Log, name: &BlockName) -> Result<bool, Error> {
-    Ok(log.leaf(name.index).await?.is_some_and(|leaf| name.is_of(&leaf)))
-}
-
-/// Looks for a number in a block.
-async fn find(
-    archive: &Archive,
-    name: BlockName,
-    generations: Vec<u32>,
-    number: u64,
-    dry_run: bool,
-) -> Result<Option<Found>, Error> {
-    let Some(generation) = generations.last() else { return Ok(None) };
-    if !dry_run {
-        // An erasure that was broken off has left them.
-        delete_earlier(archive, &name, &generations).await?;
-    }
-    let Some(block) = archive.open(&name, *generation, Some(number)).await? else { return Ok(None) };
-    let found = tokio::task::spawn_blocking(move || {
-        let (key, erased) = block.without(number);
-        Found { name, generations, key, records: erased - block.erased(), erased }
-    });
-    Ok(Some(found.await?))
 }
 
 async fn delete_earlier(archive: &Archive, name: &BlockName, generations: &[u32]) -> Result<(), Error> {

@@ -32,7 +32,7 @@ pub enum Error {
     #[error("there is no such record; it may have been erased, or have expired")]
     NoRecord,
     /// Nobody is erased.
-    #[error("the tenant is under a legal hold, and nothing was erased")]
+    #[error("the tenant is under a legal hold: no record is erased until that is lifted")]
     Held,
     /// Records would be destroyed sooner.
     #[error(
@@ -70,7 +70,7 @@ pub enum Error {
     #[error("another router has changed the archive meanwhile; to repeat it is safe")]
     Overtaken,
     /// What must see all records cannot.
-    #[error("some records are not in the archive yet, and nothing was done: see `dnc audit status`")]
+    #[error("some records are not in the archive yet; to repeat it is safe, and `dnc audit status` says why")]
     Behind,
     /// Records were not confirmed.
     #[error("the records were not replicated in time; to repeat it is safe")]

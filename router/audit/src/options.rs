@@ -21,7 +21,7 @@ pub struct AuditOptions {
     pub max_waiting_bytes: u64,
     /// Those who co-sign checkpoints, each as its public key, a space, and its URL.
     pub witnesses: Vec<String>,
-    /// The id of a cluster that is gone, and whose archive this one goes on with.
+    /// The id of a cluster that is gone, and whose archive this one goes on with. While it is set, nothing expires.
     pub take_over: String,
 }
 

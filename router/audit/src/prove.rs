@@ -22,9 +22,8 @@ impl Audit {
             _ => return Err(Error::NoRecord),
         };
         let name = BlockName::new(said.shelf.clone(), index, &merkle::leaf(entry.as_bytes()));
-        let keys = archiver.archive.keys.of_day(&folder, said.shelf.day).await?;
-        let generation = keys.get(&name).and_then(|generations| generations.last()).ok_or(Error::NoRecord)?;
-        let block = archiver.archive.open(&name, *generation, None).await?.ok_or(Error::NoRecord)?;
+        let generation = archiver.archive.keys.generations(&name).await?.pop().ok_or(Error::NoRecord)?;
+        let block = archiver.archive.open(&name, generation, None).await?.ok_or(Error::NoRecord)?;
         let path = log.path(merkle::inclusion(index, log.size())).await?;
         let (checkpoint, missing_witnesses) = archiver.cosigned(&log).await;
         let proof = tokio::task::spawn_blocking(move || {

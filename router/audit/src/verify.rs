@@ -19,7 +19,7 @@ use crate::archive::keys::{Keys, SIGNING};
 use crate::archive::log::{self, CHECKPOINT, WITNESSED};
 use crate::archive::name::BlockName;
 use crate::archive::place::Place;
-use crate::archive::{Archive, KEYS, OWNER, PUBLIC_KEY};
+use crate::archive::{Archive, KEYS, Log, OWNER, PUBLIC_KEY};
 use crate::search::CATCH_UP;
 use crate::{Audit, Error, LONG, words};
 
@@ -168,8 +168,7 @@ impl Verifying<'_> {
             let checked = self.archive.keys.check(SIGNING).await;
             self.tolerate(checked)?;
         }
-        self.settle();
-        Ok(())
+        self.settle(checkpoint, key).await
     }
 
     /// Takes the entries of a bundle, and looks at their blocks.
@@ -240,18 +239,53 @@ impl Verifying<'_> {
         }
     }
 
-    /// What the log has not explained by its end.
-    fn settle(&mut self) {
+    /// What the log has not explained by its end, and what it says was erased and is not.
+    async fn settle(&mut self, checkpoint: Checkpoint, key: &PublicKey) -> Result<(), Error> {
+        let (before, place) = (self.found.faults.len(), &self.archive.place);
         for (blocks, first) in std::mem::take(&mut self.absent).into_values() {
             let more = if blocks > 1 { format!(", and {} more of its day", blocks - 1) } else { String::new() };
             self.fault(format!("{first} is missing{more}"));
         }
+        let log = Log::at(place, checkpoint).await?;
         for (index, (erased, said)) in std::mem::take(&mut self.erased) {
-            self.found.erased_records += if self.found.opened { erased.unwrap_or(0) } else { said };
+            let erased = erased.or(self.found.opened.then_some(0));
+            self.found.erased_records += erased.unwrap_or(said);
             if let Some(erased) = erased.filter(|erased| *erased > said) {
                 self.fault(format!("{erased} records of block {index} are erased, and the log says so of {said}"));
+            } else if self.has_keys
+                && self.is_still_readable(&log, index, erased.is_some_and(|erased| erased < said)).await?
+            {
+                self.fault(format!("erased records of block {index} can be read: erase their number again"));
             }
         }
+        if self.found.faults.len() == before {
+            return Ok(());
+        }
+        // It may have been done since the checkpoint, and be said behind it.
+        let now = log::checkpoint(place, CHECKPOINT, key).await?.ok_or_else(|| Error::missing(CHECKPOINT))?;
+        let now = Log::at(place, now).await?;
+        for index in log.size()..now.size() {
+            let said =
+                now.entry(index).await?.and_then(|entry| Entry::decode(entry.as_bytes())).map(|entry| entry.says);
+            if matches!(said, Some(Statement::Erased { .. } | Statement::Expired(_))) {
+                return Err(Error::Overtaken);
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether a block still has a key from before an erasure: its first one, one beside the newest, or the newest if that `is_short`.
+    async fn is_still_readable(&self, log: &Log, index: u64, is_short: bool) -> Result<bool, Error> {
+        let entry = log.entry(index).await?.unwrap_or_default();
+        let Some(Statement::Block(block)) = Entry::decode(entry.as_bytes()).map(|entry| entry.says) else {
+            return Ok(false);
+        };
+        let name = BlockName::new(block.shelf, index, &merkle::leaf(entry.as_bytes()));
+        Ok(match self.archive.keys.generations(&name).await?[..] {
+            [] => false,
+            [only] => only == 0 || is_short,
+            _ => true,
+        })
     }
 
     /// The generations of a block's key, if keys are verified.
@@ -285,7 +319,7 @@ impl Verifying<'_> {
             self.fault(format!("{path} is missing"));
         }
         for other in widths {
-            let stored = place.read(&format!("{folder}/{other}")).await?.unwrap_or_default();
+            let Some(stored) = place.read(&format!("{folder}/{other}")).await? else { continue };
             let is_later = other.parse::<u8>().ok() > width.parse().ok();
             let fits = if other == width { stored == bytes } else { is_later || bytes.starts_with(&stored) };
             if !fits {

@@ -306,9 +306,13 @@ impl<'a> Count<'a> {
 
 #[cfg(test)]
 mod tests {
+    use dnc_audit::{Audit, AuditOptions};
+    use dnc_core::audit::Policy;
+    use dnc_core::catalog::Change;
     use dnc_core::tenant::DEFAULT_TENANT_ID;
     use dnc_core::verdict::{Asker, Verdict};
-    use dnc_read::testing::{Fake, clear, listed, number};
+    use dnc_read::testing::{Fake, Written, clear, listed, number};
+    use tokio_util::sync::CancellationToken;
 
     use super::*;
     use crate::telemetry::Api;
@@ -373,6 +377,30 @@ mod tests {
         let answer = checks.one(&caller(), number("2015550100"), soon()).await;
         assert_eq!(answer.verdict(), Judgement::unavailable().verdict);
         assert!(!answer.into_message(String::new()).may_call);
+    }
+
+    #[tokio::test]
+    async fn a_strict_tenant_is_told_clear_only_when_the_record_is_replicated() {
+        let (fake, number) = (Fake::upgraded(), number("2015550100"));
+        fake.judge(number, clear("federal"));
+        fake.change(Change::OpenAudit { key: "k".into() });
+        let audit = Audit::new(fake.shared(), &AuditOptions::default(), CancellationToken::new());
+        tokio::spawn(audit.recorder().clone().run());
+        let checks = Checks::new(fake.shared(), Duration::from_secs(1)).recorded_by(audit.recorder().clone());
+        let verdicts = async |millis| {
+            let deadline = || Instant::now() + Duration::from_millis(millis);
+            let packed = checks.packed(&caller(), &[number.to_u64()], deadline()).await;
+            [checks.one(&caller(), number, deadline()).await.verdict(), packed.judgements.distinct()[0].verdict()]
+        };
+        fake.answer_writes(Written::Fail);
+        assert_eq!(verdicts(30).await, [Verdict::Clear; 2], "at best effort nobody waits");
+        let policy = Policy { recording: Recording::Strict, ..Policy::default() };
+        fake.change(Change::SetAuditPolicy { tenant: DEFAULT_TENANT_ID, edition: 1, policy });
+        assert_eq!(verdicts(30).await, [Verdict::Unknown(Cause::Unavailable); 2]);
+        fake.answer_writes(Written::Well);
+        assert_eq!(verdicts(30_000).await, [Verdict::Clear; 2]);
+        fake.change(Change::CloseAudit);
+        assert_eq!(verdicts(30_000).await, [Verdict::Unknown(Cause::Unavailable); 2]);
     }
 
     #[tokio::test]

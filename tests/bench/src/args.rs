@@ -119,6 +119,9 @@ pub struct Args {
     /// Compare with a cluster that holds a million opt-outs too, and with one of three nodes.
     #[arg(long)]
     pub variants: bool,
+    /// Compare with a cluster that records in an audit log, and archives on its one router
+    #[arg(long)]
+    pub audited: bool,
     /// Core of the servers.
     #[arg(long, value_name = "CORE", default_value_t = 1)]
     pub server_core: usize,

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use dnc_core::generate::NationalList;
+use dnc_tests::cluster::{Audited, Loopback, Size};
 
 use crate::args::Args;
 use crate::drawn::Drawn;
@@ -48,7 +49,7 @@ enum PeerHow {
     Postgres(postgres::How),
     /// A cluster of another build, in the same way.
     Build,
-    /// Another cluster of this build, in the same way: which of [`VARIANTS`].
+    /// Another cluster of this build, in the same way: which of those [`VARIANTS`] that are asked for.
     Variant(usize),
 }
 
@@ -96,12 +97,14 @@ struct Variant {
     nodes: Option<usize>,
     /// Of numbers that are not asked.
     opt_outs: usize,
+    is_audited: bool,
 }
 
 /// What every work is compared with besides, if that is asked for.
-static VARIANTS: [Variant; 2] = [
-    Variant { name: "the same with 1,000,000 opt-outs", nodes: None, opt_outs: 1_000_000 },
-    Variant { name: "the same with three nodes", nodes: Some(3), opt_outs: 0 },
+static VARIANTS: [Variant; 3] = [
+    Variant { name: "the same with 1,000,000 opt-outs", nodes: None, opt_outs: 1_000_000, is_audited: false },
+    Variant { name: "the same with three nodes", nodes: Some(3), opt_outs: 0, is_audited: false },
+    Variant { name: "the same with an audit log", nodes: None, opt_outs: 0, is_audited: true },
 ];
 
 /// The systems, as far as they are measured.
@@ -162,8 +165,12 @@ pub async fn run(args: &Args) -> Result<()> {
 fn peers(args: &Args, work: &Work) -> Vec<Peer> {
     let others = if args.against.is_some() { &BUILDS } else { work.peers };
     let variants =
-        VARIANTS.iter().enumerate().map(|(at, variant)| Peer { name: variant.name, how: PeerHow::Variant(at) });
-    others.iter().copied().chain(variants.filter(|_| args.variants)).collect()
+        variants(args).enumerate().map(|(at, variant)| Peer { name: variant.name, how: PeerHow::Variant(at) });
+    others.iter().copied().chain(variants).collect()
+}
+
+fn variants(args: &Args) -> impl Iterator<Item = &'static Variant> {
+    VARIANTS.iter().filter(|variant| if variant.is_audited { args.audited } else { args.variants })
 }
 
 fn names() -> String {
@@ -177,10 +184,17 @@ async fn start(args: &Args, list: &NationalList, drawn: &Drawn) -> Result<(Syste
     let (ours, bytes) = Clusters::start(args, None, &file).await.context("start the cluster")?;
     let mut memory = Memory { ours: bytes, ..Memory::default() };
     report::say("the cluster is loaded");
-    let mut variants = Vec::new();
-    for variant in VARIANTS.iter().filter(|_| args.variants) {
+    let (wanted, mut variants) = (variants(args), Vec::new());
+    for variant in wanted {
         let nodes = variant.nodes.unwrap_or(args.nodes as usize);
-        let (mut clear, _) = loaded(args, &file, Ours::beside(nodes, Wire::Clear, None)).await.context(variant.name)?;
+        let started = async {
+            match variant.is_audited {
+                // Every second, so that what a turn has recorded is archived within its time.
+                true => Ours::placed(Size { meta: 1, nodes, routers: 1 }, &mut Audited(Loopback, 1), None).await,
+                false => Ours::beside(nodes, Wire::Clear, None).await,
+            }
+        };
+        let (mut clear, _) = loaded(args, &file, started).await.context(variant.name)?;
         clear.resume().await?;
         clear.add_bulk(Kind::OptOuts, drawn.others(variant.opt_outs, args.seed)?).await.context(variant.name)?;
         clear.pause()?;

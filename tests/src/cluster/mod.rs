@@ -5,6 +5,7 @@
 //! unless [`Cluster::passed`] was called. Only one cluster runs on a machine at a time: they measure
 //! time, and would disturb each other.
 
+mod audited;
 mod credentials;
 mod dev;
 mod fault;
@@ -25,6 +26,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use tempfile::TempDir;
 
+pub use self::audited::{ARCHIVE, Audited};
 pub use self::credentials::{Contact, Credentials};
 pub use self::dev::Dev;
 pub use self::fault::{Fault, Recovery};

@@ -1,6 +1,7 @@
 //! Clusters of real processes. All tests are one program, for each more takes its time to link; they run one at a time.
 
 mod api;
+mod audit;
 mod authentication;
 mod backup;
 mod bad_input;

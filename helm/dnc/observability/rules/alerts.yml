@@ -219,3 +219,26 @@ groups:
           summary: checks are missing in reports
           description: "About {{ $value | humanize }} checks were answered, and could not be counted."
           runbook_url: docs/runbooks/DncCountsLost.md
+      - alert: DncAuditBehind
+        expr: time() - max by (namespace) (dnc_audit_archived_timestamp_seconds) > 600
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: the audit log is not archived
+          description: "Records have waited for {{ $value | humanizeDuration }}."
+          runbook_url: docs/runbooks/DncAuditBehind.md
+      - alert: DncAuditGap
+        expr: sum by (namespace) (increase(dnc_audit_gaps_total[1h])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: records are missing in the audit log
+          description: "The log names about {{ $value | humanize }} new gaps."
+          runbook_url: docs/runbooks/DncAuditGap.md
+      - alert: DncAuditUnwitnessed
+        expr: max by (namespace, witness) (dnc_audit_witness_signs) == 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: a witness does not sign the audit log
+          description: "{{ $labels.witness }} cannot be reached, or refuses."
+          runbook_url: docs/runbooks/DncAuditUnwitnessed.md

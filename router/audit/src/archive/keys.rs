@@ -59,6 +59,11 @@ impl Keys {
         Ok(keys)
     }
 
+    /// The generations of one block's key, ascending.
+    pub async fn generations(&self, block: &BlockName) -> Result<Vec<u32>, Error> {
+        Ok(self.of_day(&block.shelf.tenant, block.shelf.day).await?.remove(block).unwrap_or_default())
+    }
+
     /// The key of a block. If it is gone, it was replaced or has expired since it was listed.
     pub async fn key(&self, block: &BlockName, generation: u32) -> Result<Key, Error> {
         let path = block.key_path(generation);

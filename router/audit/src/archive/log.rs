@@ -11,6 +11,7 @@ use dnc_proof::tiles::{self, Edge, Tile, WIDTH};
 use futures::future::try_join_all;
 use parking_lot::Mutex;
 
+use super::name::BlockName;
 use super::place::Place;
 use crate::Error;
 
@@ -109,11 +110,16 @@ impl Log {
     }
 
     /// The hash of an entry, if it has so many.
-    pub async fn leaf(&self, index: u64) -> Result<Option<Hash>, Error> {
+    async fn leaf(&self, index: u64) -> Result<Option<Hash>, Error> {
         if index >= self.size() {
             return Ok(None);
         }
         Ok(Some(self.tile(Tile::holding(0, index, self.size())).await?[(index % WIDTH) as usize]))
+    }
+
+    /// Whether a block is in it.
+    pub async fn has(&self, block: &BlockName) -> Result<bool, Error> {
+        Ok(self.leaf(block.index).await?.is_some_and(|leaf| block.is_of(&leaf)))
     }
 
     /// An entry, if it has so many.

@@ -90,7 +90,7 @@ impl Walk {
         let first = if day == *days.start() { *from_index } else { 0 };
         for (name, generations) in self.archive.blocks(tenant, day).await? {
             let is_wanted = name.index >= first && kind.is_none_or(|kind| kind == name.shelf.kind);
-            if !is_wanted || !self.log.leaf(name.index).await?.is_some_and(|leaf| name.is_of(&leaf)) {
+            if !is_wanted || !self.log.has(&name).await? {
                 continue;
             }
             match generations.last() {

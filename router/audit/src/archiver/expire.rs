@@ -22,6 +22,10 @@ impl Archiver {
         self.open().await?;
         archive.place.sweep().await?;
         archive.keys.place.sweep().await?;
+        // The holds and the days of this cluster may be older than those of the one before, or not be restored yet.
+        if !self.take_over.is_empty() {
+            return Ok(());
+        }
         for tenant in archive.place.list(BLOCKS).await? {
             let retention = Retention::of(&self.cluster.known().catalog, &tenant, today);
             for day in archive.days(&tenant).await? {

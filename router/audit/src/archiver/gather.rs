@@ -27,6 +27,8 @@ const MAX_BYTES: usize = 8 << 20;
 const MAX_BLOCKS: usize = 1_000;
 /// Journals that are read at a time.
 const AT_ONCE: usize = 4;
+/// Days on which a gap is noted: one of a router that was not known before has no beginning.
+const MAX_GAP_DAYS: usize = 31;
 const DAY_MS: u64 = 86_400_000;
 
 /// The beginnings of journals.
@@ -175,13 +177,16 @@ impl Sorter<'_> {
         Ok(())
     }
 
-    /// What reports must know of the log's own entries is a record of the cluster too, on the day that it is about.
+    /// What reports must know of the log's own entries is a record of the cluster too, on each day that it is about.
     fn statement(&mut self, statement: &Statement, now_ms: u64) -> Result<(), Error> {
         let (at_ms, outcome) = match statement {
             Statement::Opened { cluster } => (now_ms, Outcome::of("audit_opened").with("cluster", cluster)),
             Statement::Gap(gap) => {
-                let at_ms = words::millis(gap.until.unwrap_or(gap.from));
-                (at_ms, Outcome::of(words::GAP).with("gap", words::json(gap)))
+                let (from, until) = (words::millis(gap.from), words::millis(gap.until.unwrap_or(gap.from)));
+                let outcome = Outcome::of(words::GAP).with("gap", words::json(gap));
+                let mut days = (from / DAY_MS..=until / DAY_MS).rev().take(MAX_GAP_DAYS);
+                return days
+                    .try_for_each(|day| self.change(None, from.max(day * DAY_MS), &Context::default(), &outcome));
             }
             Statement::Resumed { run } => (now_ms, Outcome::of(words::RESUMED).with("run", run)),
             _ => return Ok(()),

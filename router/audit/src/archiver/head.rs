@@ -26,7 +26,8 @@ pub const ASK: Duration = Duration::from_secs(2);
 pub struct Head {
     #[serde(skip)]
     version: u64,
-    /// The revision at which the log that it belongs to was opened.
+    /// The public key of the log that it belongs to, and the revision at which that was opened.
+    pub key: String,
     pub since: u64,
     /// The log before the last entries.
     pub before: Tree,
@@ -38,8 +39,9 @@ pub struct Head {
     pub taken: BTreeMap<ShardId, Position>,
     /// The last revision whose change is.
     pub revision: u64,
-    /// Which records of which routers are.
+    /// Which records of which routers are; and which were before the last entries.
     pub runs: Runs,
+    pub runs_before: Runs,
     /// Who wrote it, and when, milliseconds since 1970.
     pub by: u64,
     pub at_ms: u64,

@@ -68,21 +68,26 @@ impl Archiver {
 
     /// The log with all that the head has decided, which is written into the archive now if it is not there.
     ///
-    /// The archive counts instead if the log was opened anew, or if it is ahead: then the head's shard was recovered without a majority,
-    /// or another router has gone on meanwhile. An archive that lacks what came before the head's last entries is not added to.
+    /// The archive counts instead if it is another log's, or if it is ahead: then the head's shard was recovered without a majority, or
+    /// another router has gone on meanwhile. An archive that lacks what came before the head's last entries is not added to, unless the
+    /// log was opened anew.
     pub(super) async fn complete(&self, head: &Head, opened: &Opened) -> Result<Log, Error> {
-        let place = &self.archive.place;
-        let published = self.published(&opened.key).await?;
-        if head.since != opened.since || published.tree() == head.tree || published.tree().size > head.tree.size {
+        if head.since > opened.since {
+            return Err(Error::Overtaken);
+        }
+        let (place, published) = (&self.archive.place, self.published(&opened.key).await?);
+        let (has, decided) = (published.tree(), head.tree);
+        if head.key != opened.key.public().to_string() || has == decided || has.size > decided.size {
             return Log::at(place, published).await;
         }
-        let edge = log::edge(place, &head.before).await.map_err(|why| match why {
-            Error::Damaged { .. } => Error::damaged(
-                CHECKPOINT,
-                format!("the log has {} entries, and the archive only {}", head.tree.size, published.tree().size),
-            ),
-            why => why,
-        })?;
+        let edge = match log::edge(place, &head.before).await {
+            Err(Error::Damaged { .. }) if head.since != opened.since => return Log::at(place, published).await,
+            Err(Error::Damaged { .. }) => {
+                let why = format!("the log has {} entries, and the archive only {}", decided.size, has.size);
+                return Err(Error::damaged(CHECKPOINT, why));
+            }
+            edge => edge?,
+        };
         Log::publish(place, edge, &head.entries, &opened.key).await
     }
 }

@@ -54,6 +54,7 @@ impl Archiver {
             if log.checkpoint().tree() != head.tree {
                 // What was taken last may be in no archive: twice is better than not at all.
                 (head.taken, head.revision) = Default::default();
+                head.runs = head.runs_before.clone();
             }
         }
         let now = now_ms();
@@ -65,7 +66,8 @@ impl Archiver {
         let (mut head, Gathered { blocks, said, to_trim, more, is_drained }) = gathering.await??;
         let records = blocks.iter().map(|(_, records)| records.len()).sum();
         if head != before || !said.is_empty() {
-            (head.since, head.by, head.at_ms) = (opened.since, self.id, now);
+            (head.key, head.since) = (opened.key.public().to_string(), opened.since);
+            (head.by, head.at_ms, head.runs_before) = (self.id, now, before.runs);
             head.drained_ms = if is_drained { now } else { head.drained_ms };
             log = self.append(&mut head, log, &opened, blocks, &said).await?;
             let gaps = said.iter().filter_map(|said| if let Statement::Gap(gap) = said { Some(gap) } else { None });
@@ -100,7 +102,14 @@ impl Archiver {
         (head.before, head.tree, head.entries) = (log.checkpoint().tree(), edge.tree(), entries);
         match head.write(&self.cluster).await {
             Ok(()) if head.entries.is_empty() => Ok(log),
-            Ok(()) => Log::publish(&self.archive.place, log.edge().clone(), &head.entries, &opened.key).await,
+            Ok(()) => {
+                let log = Log::publish(&self.archive.place, log.edge().clone(), &head.entries, &opened.key).await?;
+                match Head::read(&self.cluster).await {
+                    // Another router has gone on while this one wrote, and its checkpoint may be overwritten.
+                    Ok(now) if now.tree != head.tree => self.complete(&now, opened).await,
+                    _ => Ok(log),
+                }
+            }
             Err(Error::Overtaken) => self.withdraw(names, opened).await.and(Err(Error::Overtaken)),
             Err(why) => Err(why),
         }
@@ -131,7 +140,7 @@ impl Archiver {
     async fn withdraw(&self, names: Vec<BlockName>, opened: &Opened) -> Result<(), Error> {
         let log = self.complete(&Head::read(&self.cluster).await?, opened).await?;
         for name in names {
-            if !log.leaf(name.index).await?.is_some_and(|leaf| name.is_of(&leaf)) {
+            if !log.has(&name).await? {
                 self.archive.delete(&name, &[0]).await?;
             }
         }

@@ -132,3 +132,12 @@ impl Recorder {
         Receipt(is_taken.then(|| queue.count()))
     }
 }
+
+// === impl Receipt ===
+
+impl Receipt {
+    /// Whether there was room for the records.
+    pub fn is_taken(self) -> bool {
+        self.0.is_some()
+    }
+}

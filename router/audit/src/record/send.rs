@@ -6,6 +6,7 @@ use dnc_core::codec;
 use dnc_core::command::{ShardCommand, ShardReply};
 use dnc_core::ids::ShardId;
 use dnc_read::cluster::SharedCluster;
+use dnc_read::route::WriteError;
 use tokio::time::{Instant, sleep};
 
 use super::Inner;
@@ -17,8 +18,11 @@ pub const EVERY: Duration = Duration::from_millis(250);
 pub const HEARTBEAT: Duration = Duration::from_secs(5);
 /// Time for a shard to take a small batch, well within that of a check; a large one has a microsecond more for each byte.
 const ATTEMPT: Duration = Duration::from_millis(300);
-/// Pause after a shard has not taken one.
+/// It doubles while answers do not come, up to this: a slow shard takes each attempt all the same.
+const MAX_ATTEMPT: Duration = Duration::from_secs(5);
+/// Pause after a shard has not taken one. Once all have had their turn it doubles, for a refused batch goes through the log too.
 const PAUSE: Duration = Duration::from_millis(20);
+const MAX_PAUSE: Duration = Duration::from_secs(2);
 /// After so many bytes the next shard has its turn.
 const TURN: usize = 4 << 20;
 
@@ -88,8 +92,8 @@ impl Sender {
         let Some(Encoded { bytes, .. }) = &self.sending else { return };
         let shards = self.cluster.known().catalog.shard_map.shards().max(1);
         let command = ShardCommand::Record { batch: bytes.clone(), room: self.room / u64::from(shards) };
-        let limit = ATTEMPT + Duration::from_micros(bytes.len() as u64);
-        loop {
+        let (mut limit, mut pause) = (ATTEMPT + Duration::from_micros(bytes.len() as u64), PAUSE);
+        for attempt in 1u64.. {
             let (turn, taken) = self.turn;
             let shard = ShardId(turn % shards);
             let written = self.cluster.write(shard, &command, Instant::now() + limit).await;
@@ -99,7 +103,13 @@ impl Sender {
                 return;
             }
             tracing::debug!(shard = shard.0, ?written, "records wait");
-            sleep(PAUSE).await;
+            if matches!(written, Err(WriteError::Unknown(_))) {
+                limit = (limit * 2).min(MAX_ATTEMPT);
+            }
+            if attempt > shards.into() {
+                pause = (pause * 2).min(MAX_PAUSE);
+            }
+            sleep(pause).await;
         }
     }
 }

@@ -10,14 +10,15 @@ mod tally;
 use std::time::Duration;
 
 use dnc_core::ids::TenantId;
-use dnc_proof::entry::{CLUSTER, Kind};
+use dnc_proof::entry::{CLUSTER, Kind, Shelf};
 use dnc_proto::v1;
+use dnc_read::clock::today;
 use dnc_read::failure::Invalid;
 use jiff::Span;
 use tokio::time::Instant;
 
 use self::tally::Tally;
-use crate::archive::Scope;
+use crate::archive::{Retention, Scope};
 use crate::search::CATCH_UP;
 use crate::{Audit, Error, LONG, filter, words};
 
@@ -62,6 +63,7 @@ impl Audit {
         let (first, last) =
             (filter::date("start_date", &period.start_date)?, filter::date("end_date", &period.end_date)?);
         let (log, behind) = self.read(&folder, "report", Instant::now() + CATCH_UP.min(limit / 2)).await?;
+        let (retention, mut unjudged) = (Retention::of(&self.cluster.known().catalog, &folder, today()), 0);
         let mut tally = Tally::new(first..=last, &counted.list_ages);
         for (folder, kind) in
             [(&*folder, Kind::Calls), (&folder, Kind::Changes), (&folder, Kind::Checks), (CLUSTER, Kind::Changes)]
@@ -77,14 +79,26 @@ impl Audit {
             };
             let mut walk = self.walk(&log, Scope::days(folder, days, Some(kind))).await?;
             while let Some((name, Some(block))) = walk.next().await? {
+                // Without its check, every call would be a violation.
+                let oldest = name.shelf.day.saturating_sub(Span::new().days(calls::WINDOW_DAYS));
+                if kind == Kind::Calls
+                    && !retention.is_held()
+                    && retention.is_over(&Shelf { day: oldest, kind: Kind::Checks, ..name.shelf.clone() })
+                {
+                    unjudged += block.records().len();
+                    continue;
+                }
                 tally = tokio::task::spawn_blocking(move || tally.take(&name, &block).map(|()| tally)).await??;
             }
         }
         let mut report = tokio::task::spawn_blocking(|| tally.finish()).await?;
         report.checkpoint = log.checkpoint().to_string();
-        if behind {
-            report.note = "the newest records are not in the archive yet, and are not counted".into();
-        }
+        let notes = [
+            behind.then(|| "the newest records are not in the archive yet, and are not counted".to_owned()),
+            (unjudged > 0)
+                .then(|| format!("{unjudged} calls are left out: checks of the 31 days before them are not kept")),
+        ];
+        report.note = notes.into_iter().flatten().collect::<Vec<_>>().join("; ");
         report.safe_harbor = safe_harbor::of(&report, counted);
         Ok(report)
     }

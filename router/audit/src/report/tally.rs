@@ -97,7 +97,10 @@ impl Tally {
                     words::SYNCED if is_within && self.registries.contains_key(outcome.detail("registry")) => {
                         self.report.syncs.push(sync(outcome));
                     }
-                    words::GAP if is_within => self.gaps.extend(serde_json::from_str::<Gap>(outcome.detail("gap"))),
+                    words::GAP if is_within => {
+                        let gap = serde_json::from_str(outcome.detail("gap")).ok();
+                        self.gaps.extend(gap.filter(|gap| !self.gaps.contains(gap)));
+                    }
                     words::RESUMED => {
                         self.gaps.retain(|gap| gap.cause != Cause::Silent || gap.run != outcome.detail("run"))
                     }

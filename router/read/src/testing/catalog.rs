@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use dnc_core::catalog::{Change, Decision, Founding, NewRegistry, Node, NodeAddresses, ShardMap};
+use dnc_core::catalog::{Catalog, Change, Decision, Founding, NewRegistry, Node, NodeAddresses, ShardMap};
 use dnc_core::ids::TenantId;
 use dnc_core::registry::{RegistryKind, Settings};
 use dnc_core::release::{LEVEL, Release};
@@ -51,6 +51,12 @@ impl Fake {
         (1..=LEVEL).for_each(|to| _ = fake.change(Change::RaiseLevel { to }));
         assert_eq!(fake.known().catalog.level, LEVEL);
         fake
+    }
+
+    /// Knows this catalog from now on.
+    pub fn begin_with(&self, catalog: Catalog) {
+        self.state.lock().catalog = catalog;
+        self.change(Change::Read);
     }
 
     /// Makes a registry.

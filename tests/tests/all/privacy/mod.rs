@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use dnc_tests::cluster::{Cluster, Loopback, Place, Places, READY_LIMIT, Size, Victim};
+use dnc_tests::cluster::{Audited, Cluster, Loopback, Place, Places, READY_LIMIT, Size, Victim};
 use dnc_tests::traces::Traces;
 use dnc_tests::wait::until;
 use tokio::task::JoinSet;
@@ -57,7 +57,7 @@ fn names(folder: &Path, into: &mut String) -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_number_leaves_a_process_but_to_who_asked_about_it() -> Result<()> {
     let (marked, traces) = (Marked::new()?, Traces::start().await?);
-    let mut cluster = Cluster::start_in(Size::default(), &mut Talkative(traces.variable())).await?;
+    let mut cluster = Cluster::start_in(Size::default(), &mut Audited(Talkative(traces.variable()), 1)).await?;
     cluster.wait_settled().await?;
     let door = |index: usize| -> Door { Door { grpc: cluster.routers[index].grpc, rest: cluster.routers[index].http } };
     let mut told = many::lists(&door(0), &marked).await?;

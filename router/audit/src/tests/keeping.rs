@@ -1,0 +1,76 @@
+//! Erasure, expiry and holds.
+
+use dnc_read::clock::today;
+
+use super::*;
+
+fn erasure(phone_number: &str, dry_run: bool) -> v1::EraseAuditRequest {
+    v1::EraseAuditRequest { phone_number: phone_number.into(), dry_run, ..v1::EraseAuditRequest::default() }
+}
+
+async fn set(desk: &Desk, asked: v1::SetAuditPolicyRequest) -> Result<v1::AuditPolicy, Error> {
+    desk.audit.set_policy(DEFAULT_TENANT_ID, asked).await
+}
+
+fn hold(reason: &str) -> v1::SetAuditPolicyRequest {
+    v1::SetAuditPolicyRequest { hold: Some(reason.into()), ..v1::SetAuditPolicyRequest::default() }
+}
+
+#[tokio::test]
+async fn an_erased_person_is_in_no_copy_of_the_blocks_and_all_other_proofs_hold() {
+    let desk = Desk::open().await;
+    desk.check(&[BOB, ANN, BOB]).await;
+    desk.archive().await;
+    desk.check(&[ANN]).await;
+    let (of_ann, of_bob) = (desk.history(ANN).await, desk.history(BOB).await);
+    let earlier = desk.prove(&of_bob[0].id).await.expect("proven");
+    copy(&desk.path("archive/blocks"), &desk.path("backup"));
+    let first_key =
+        files(&desk.path("archive/keys/default")).into_iter().find(|key| key.to_string_lossy().ends_with(".checks.0"));
+    let first_key = first_key.map(|key| (std::fs::read(&key).expect("read"), key)).expect("a key");
+
+    for (dry_run, records) in [(true, 2), (false, 2), (false, 0)] {
+        let done = desk.audit.erase(DEFAULT_TENANT_ID, erasure(ANN, dry_run)).await.expect("done");
+        assert_eq!((done.records, done.blocks), (records, records));
+    }
+    for file in files(&desk.path("backup")) {
+        let restored = desk.path("archive/blocks").join(file.strip_prefix(desk.path("backup")).expect("below it"));
+        std::fs::copy(file, restored).expect("restored");
+    }
+    assert_eq!((desk.history(ANN).await, &desk.history(BOB).await), (vec![], &of_bob));
+    assert!(matches!(desk.prove(&of_ann[0].id).await, Err(Error::NoRecord)));
+    for proof in [earlier, desk.prove(&of_bob[1].id).await.expect("proven")] {
+        assert_eq!(proof.verify(&desk.key()).expect("it holds").record.number, 12_015_550_101);
+    }
+    let keys = files(&desk.path("archive/keys/default"));
+    assert!(!keys.iter().any(|key| key.to_string_lossy().ends_with(".checks.0")), "{keys:?}");
+    let found = desk.audit.verify().await.expect("verified");
+    assert_eq!((found.faults, found.erased_records), (vec![], 2));
+
+    std::fs::write(first_key.1, first_key.0).expect("a copy of the keys comes back");
+    assert!(desk.verify(&[]).await.faults[0].contains("erase their number again"));
+    desk.audit.erase(DEFAULT_TENANT_ID, erasure(ANN, false)).await.expect("done");
+    assert!(desk.verify(&[]).await.intact);
+}
+
+#[tokio::test]
+async fn records_expire_by_kind_after_their_days_and_not_under_a_hold() {
+    let desk = Desk::open().await;
+    for days in [11, 10] {
+        check_at(&desk.audit, DEFAULT_TENANT_ID, now_ms() - days * DAY_MS, &[ANN], clear("federal")).await;
+    }
+    let shorter = v1::SetAuditPolicyRequest { keep_checks_days: 10, ..hold("a lawsuit") };
+    assert!(matches!(set(&desk, shorter.clone()).await, Err(Error::Shortens)));
+    set(&desk, v1::SetAuditPolicyRequest { shorten: true, ..shorter }).await.expect("set");
+    let (archiver, before) = (desk.audit.archiver().expect("it has one"), desk.history(ANN).await);
+    archiver.expire(today()).await.expect("looked");
+    assert_eq!(desk.history(ANN).await.len(), 2);
+    assert!(matches!(desk.audit.erase(DEFAULT_TENANT_ID, erasure(ANN, false)).await, Err(Error::Held)));
+
+    assert_eq!(set(&desk, hold("")).await.expect("lifted").keep_checks_days, 10);
+    archiver.expire(today()).await.expect("expired");
+    assert_eq!(desk.history(ANN).await, before[1..]);
+    assert!(matches!(desk.prove(&before[0].id).await, Err(Error::NoRecord)));
+    let found = desk.verify(&[]).await;
+    assert_eq!((found.faults, found.expired_blocks), (vec![], 1));
+}

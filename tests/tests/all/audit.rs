@@ -1,0 +1,168 @@
+//! What a compliance officer does with the audit log, and what is left of it when processes die.
+
+use std::collections::BTreeSet;
+use std::process::Stdio;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use dnc_core::verdict::Verdict;
+use dnc_proto::v1;
+use dnc_tests::binary::dnc;
+use dnc_tests::cluster::{ARCHIVE, Audited, Cluster, Loopback, READY_LIMIT, Size};
+use dnc_tests::numbers::Numbers;
+use dnc_tests::wait::until;
+use dnc_tests::{http, ports};
+use serde_json::{Value, json};
+use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::process::Command;
+
+const LIMIT: Duration = Duration::from_secs(60);
+
+/// Types a command in the cluster's folder: its exit code, and all that it prints.
+async fn typed(cluster: &Cluster, line: &str) -> Result<(i32, String)> {
+    let mut command = Command::new(dnc()?);
+    let command = command.args(line.split(' ')).current_dir(cluster.folder());
+    let done = command.env("DNC_ROUTER", &cluster.router_urls()[0]).output().await?;
+    Ok((done.status.code().unwrap_or(-1), String::from_utf8([done.stdout, done.stderr].concat())?))
+}
+
+/// The same for one that must end with this code, and say all of this.
+async fn says(cluster: &Cluster, line: &str, code: i32, words: &[&str]) -> Result<String> {
+    let (ended, said) = typed(cluster, line).await?;
+    ensure!(ended == code && words.iter().all(|word| said.contains(word)), "dnc {line}: {ended}\n{said}");
+    Ok(said)
+}
+
+async fn records(cluster: &Cluster, query: &str) -> Result<Vec<Value>> {
+    let answer = http::get(cluster.routers[0].http, &format!("/api/v1/dnc/audit/records?limit=1000&{query}")).await?;
+    let page = answer.json()?;
+    ensure!(page["behind"] == false && page["cursor"].is_null(), "{page}");
+    page["records"].as_array().cloned().context("records")
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_call_is_explained_and_proven_without_a_cluster_and_a_witness_knows_an_older_copy() -> Result<()> {
+    let mut cluster = Cluster::start_in(Size { routers: 1, ..Size::default() }, &mut Audited(Loopback, 1)).await?;
+    let key = http::get(cluster.routers[0].http, "/api/v1/dnc/audit").await?.json()?["public_key"].clone();
+    let key = key.as_str().context("the log is open")?;
+    let flags =
+        format!("audit witness --log {key} --name auditor.example --data-dir witness --listen {}", ports::free()?);
+    let mut witness = Command::new(dnc()?);
+    let witness =
+        witness.args(flags.split(' ')).current_dir(cluster.folder()).stdout(Stdio::piped()).kill_on_drop(true);
+    let mut witness = witness.spawn()?;
+    let mut lines = BufReader::new(witness.stdout.take().context("its output")?).lines();
+    lines.next_line().await?;
+    let setting = lines.next_line().await?.context("the witness says who it is")?;
+    let witness_key = setting.split(' ').next().context("a key")?;
+    cluster.routers[0].terminate(LIMIT).await?;
+    cluster.routers[0].set_variable("DNC_AUDIT__WITNESSES", &setting);
+    cluster.routers[0].run()?;
+    cluster.wait_ready(READY_LIMIT).await?;
+    dnc_tests::command::run(
+        "cp",
+        &[
+            "-r",
+            &cluster.folder().join(ARCHIVE).display().to_string(),
+            &cluster.folder().join("old").display().to_string(),
+        ],
+    )?;
+
+    let numbers = Numbers::for_clients(1);
+    cluster.import(&numbers.list_files()).await?;
+    let number = numbers.own[0][0].to_string();
+    says(&cluster, &format!("check {number}"), 0, &["CLEAR"]).await?;
+    says(&cluster, &format!("suppress add {number} --reason asked --added-by agent-7"), 0, &[]).await?;
+    let call = json!({ "phone_number": number, "called_at": jiff::Timestamp::now(), "call_id": "c-1" });
+    let reported = http::post(cluster.routers[0].http, "/api/v1/dnc/calls", &json!({ "calls": [call] })).await?;
+    ensure!(reported.status == 200, "{}", reported.text());
+
+    let history = ["CLEAR", "federal version", "opt_out_added", "added_by=agent-7", "c-1"];
+    says(&cluster, &format!("audit history {number}"), 0, &history).await?;
+    says(&cluster, "audit search --cluster", 0, &["audit_opened", "version_activated", "sync_ended"]).await?;
+    says(&cluster, "report --html report.html", 0, &["violations: opted_out", "c-1"]).await?;
+    ensure!(std::fs::read_to_string(cluster.folder().join("report.html"))?.contains("<td>opted_out</td>"));
+    says(&cluster, "audit export --kind checks", 0, &["id,at,event", &number]).await?;
+    says(&cluster, &format!("audit prove {number} proof.json"), 0, &["the proof of record"]).await?;
+    says(&cluster, &format!("audit erase {number}"), 0, &["3 records"]).await?;
+    says(&cluster, &format!("audit history {number}"), 0, &["no records"]).await?;
+    let verified = says(&cluster, "audit verify", 0, &["is intact", "opened", "3 are erased"]).await?;
+    ensure!(!verified.contains("gap"), "a router that ends in order leaves none: {verified}");
+    let witnessed = cluster.folder().join(ARCHIVE).join("witnessed");
+    until(LIMIT, "the witness to sign", || async { Ok(witnessed.exists().then_some(())) }).await?;
+    cluster.kill_all()?;
+
+    let with_keys = format!("--public-key {key} --witness {witness_key}");
+    let shown = ["the proof holds", &number, "CLEAR", "federal version", "auditor.example"];
+    says(&cluster, &format!("audit verify proof.json {with_keys}"), 0, &shown).await?;
+    says(&cluster, &format!("audit verify {ARCHIVE} {with_keys} --since witness/checkpoint"), 0, &["is intact"])
+        .await?;
+    says(&cluster, &format!("audit verify old --public-key {key} --since witness/checkpoint"), 1, &["an older copy"])
+        .await?;
+    let (proof, forged) = (cluster.folder().join("proof.json"), cluster.folder().join("forged.json"));
+    std::fs::write(&forged, std::fs::read_to_string(&proof)?.replace("CLEAR", "LISTED"))?;
+    says(&cluster, &format!("audit verify forged.json --public-key {key}"), 1, &["does NOT hold"]).await?;
+    for (file, holds) in [(proof, true), (forged, false)] {
+        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/verify_proof.py");
+        let done = Command::new("python3").arg(script).arg(file).arg(key).output().await?;
+        let said = String::from_utf8([done.stdout, done.stderr].concat())?;
+        ensure!(
+            done.status.success() == holds && said.contains(if holds { "CLEAR" } else { "not in its block" }),
+            "{said}"
+        );
+    }
+    cluster.passed()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_strict_answer_and_no_opt_out_lacks_its_record_when_all_processes_are_killed_and_the_gap_is_named()
+-> Result<()> {
+    let mut cluster = Cluster::start_in(Size::default(), &mut Audited(Loopback, 1)).await?;
+    let numbers = Numbers::for_clients(1);
+    cluster.import(&numbers.list_files()).await?;
+    says(&cluster, "audit policy --recording strict", 0, &["strict"]).await?;
+    let (client, number) = (dnc_client::Client::new([&cluster.router_urls()[1]])?, numbers.own[0][0]);
+    let (mut answered, mut opted_out) = (BTreeSet::new(), BTreeSet::new());
+    for at in 0..300 {
+        let call_id = format!("call-{at}");
+        let asked =
+            v1::CheckRequest { phone_number: number.to_string(), call_id: call_id.clone(), ..Default::default() };
+        if client.check(asked).await.is_ok_and(|answer| answer.may_call) {
+            answered.insert(call_id);
+        }
+        let other = format!("+1303555{at:04}");
+        if at % 10 == 9 && cluster.router(1).await?.suppress(&other, "").await.is_ok() {
+            opted_out.insert(other);
+        }
+        if at == 150 {
+            cluster.nodes[0].kill9()?;
+        }
+    }
+    cluster.kill_all()?;
+    ensure!(answered.len() > 250 && opted_out.len() > 20, "{} answers, {} opt-outs", answered.len(), opted_out.len());
+    cluster.run_all().await?;
+
+    let all = |found: Vec<Value>, field| {
+        found.iter().filter_map(|one| one[field].as_str().map(String::from)).collect::<Vec<_>>()
+    };
+    let checks =
+        until(LIMIT, "all to be archived", || async { records(&cluster, "verdict=CLEAR").await.map(Some) }).await?;
+    ensure!(answered.is_subset(&all(checks, "call_id").into_iter().collect()), "a CLEAR has no record");
+    let changed = all(records(&cluster, "kind=changes").await?, "phone_number");
+    let once: BTreeSet<String> = changed.iter().cloned().collect();
+    ensure!(opted_out.is_subset(&once) && once.len() == changed.len(), "{changed:?}");
+    let port = format!(":{} fell silent", cluster.routers[1].grpc.port());
+    let verified = until(LIMIT, "the gap to be named", || async {
+        Ok(Some(says(&cluster, "audit verify", 0, &[]).await?).filter(|said| said.contains(&port)))
+    });
+    ensure!(verified.await?.contains("is intact"));
+
+    // Without a log there is no record, and so no CLEAR.
+    for router in &mut cluster.routers {
+        router.set_variable("DNC_AUDIT__PLACE", "");
+        router.restart(READY_LIMIT).await?;
+    }
+    says(&cluster, "audit close", 0, &["none is open"]).await?;
+    ensure!(matches!(cluster.router(0).await?.check(number).await?, Verdict::Unknown(_)));
+    cluster.passed()
+}
