@@ -37,7 +37,7 @@ pub fn folder(catalog: &Catalog, tenant: Option<TenantId>) -> Result<String, Err
 
 /// A time, milliseconds since 1970, as a moment.
 pub fn moment(ms: u64) -> Timestamp {
-    i64::try_from(ms).ok().and_then(|ms| Timestamp::from_millisecond(ms).ok()).unwrap_or_default()
+    i64::try_from(ms).ok().and_then(|ms| Timestamp::from_millisecond(ms).ok()).unwrap_or(Timestamp::MAX)
 }
 
 /// The other way round; 0 for what was before.
