@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use prost_reflect::DescriptorPool;
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    const FILES: [&str; 17] = [
+    const FILES: [&str; 19] = [
         "dnc/v1/check.proto",
         "dnc/v1/registry.proto",
         "dnc/v1/versions.proto",
@@ -18,6 +18,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "dnc/v1/rule.proto",
         "dnc/v1/key.proto",
         "dnc/v1/audit.proto",
+        "dnc/v1/gate.proto",
+        "dnc/v1/event.proto",
         "dnc/v1/report.proto",
         "dnc/v1/sync.proto",
         "dnc/v1/cluster.proto",
@@ -43,7 +45,14 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .btree_map(".dnc.v1.AuditRecord")
         .btree_map(".dnc.internal.v1.SuppressionDetails")
         // They hold secrets, which must not be printed: see `src/secret.rs`.
-        .skip_debug([".dnc.v1.RegistrySettings", ".dnc.v1.CreatedKey", ".dnc.internal.v1.JoinRequest"]);
+        .skip_debug([
+            ".dnc.v1.RegistrySettings",
+            ".dnc.v1.CreatedKey",
+            ".dnc.v1.CreateWebhookRequest",
+            ".dnc.v1.UpdateWebhookRequest",
+            ".dnc.v1.CreatedWebhook",
+            ".dnc.internal.v1.JoinRequest",
+        ]);
     json::attributes(build, &descriptors)?.compile_fds(descriptors)?;
     served_checks(out.join("served"))
 }

@@ -58,6 +58,13 @@ const SHOWN: &[&str] = &[
     "AuditGap",
     "EraseAuditResponse as ErasedRecords",
     "ReportCallsResponse as RecordedCalls",
+    "Rollout",
+    "RegistryRollout",
+    "RegistryStage",
+    "EventsInfo",
+    "Webhook",
+    "CreatedWebhook",
+    "ListWebhooksResponse as Webhooks",
     "SuppressionCounts",
     "SyncShown as ReportedSync",
     "ListAge",
@@ -151,6 +158,10 @@ const READ: &[&str] = &[
     "EraseAuditRequest as RecordsToErase",
     "ReportCallsRequest as MadeCalls",
     "MadeCall",
+    "SetRolloutRequest as NewStage",
+    "EventFilter",
+    "CreateWebhookRequest as NewWebhook",
+    "UpdateWebhookRequest as WebhookChange",
 ];
 
 /// Fields that a body must give.
@@ -190,6 +201,8 @@ const NEEDED: &[&str] = &[
     "ReportCallsRequest.calls",
     "MadeCall.phone_number",
     "MadeCall.called_at",
+    "SetRolloutRequest.stage",
+    "CreateWebhookRequest.name",
 ];
 
 /// Attributes, and the messages and fields that have them.
@@ -207,6 +220,7 @@ const ATTRIBUTES: &[(&str, &[&str])] = &[
             "Filters.total",
             "BackupResult.backup",
             "AuditStatus.policy",
+            "CreatedWebhook.webhook",
         ],
     ),
     // Null where it is empty or 0.
@@ -295,6 +309,13 @@ const ATTRIBUTES: &[(&str, &[&str])] = &[
             "AuditRecord.latency_us",
             "AuditRecord.revision",
             "AuditRecord.details",
+            "CreatedWebhook.secret",
+            "Webhook.url",
+            "Webhook.filter",
+            "Webhook.problem",
+            "Webhook.failing_since",
+            "Webhook.path",
+            "Webhook.scope",
         ],
     ),
     // In the path instead of the body, or shown elsewhere.
@@ -302,6 +323,8 @@ const ATTRIBUTES: &[(&str, &[&str])] = &[
         "#[serde(skip)]",
         &[
             "UpdateTenantRequest.name",
+            "UpdateWebhookRequest.name",
+            "SetRolloutRequest.registry",
             "RotateKeyRequest.id",
             "LookupRequest.registry",
             "ReplaceNodeRequest.node",
@@ -348,6 +371,9 @@ const ATTRIBUTES: &[(&str, &[&str])] = &[
     (r#"#[schema(pattern = "^(unchecked|listed|unknown|opted_out|stale)$")]"#, &["Violation.kind"]),
     (r#"#[schema(pattern = "^(met|not_met|no_evidence)$")]"#, &["Safeguard.state"]),
     (r#"#[schema(pattern = "^(purchase|inquiry|consent)$")]"#, &["Exemption.ground", "GrantExemptionRequest.ground"]),
+    (r#"#[schema(pattern = "^((shadow|1|10|50|100)%?|enforce)$")]"#, &["SetRolloutRequest.stage"]),
+    (r#"#[schema(pattern = "^(twilio|telnyx|bandwidth)?$")]"#, &["CreateWebhookRequest.provider"]),
+    (r#"#[schema(pattern = "^(active|failing|paused|unknown)$")]"#, &["Webhook.state"]),
     // Texts, and how long they may be.
     (
         "#[schema(format = DateTime)]",
@@ -499,6 +525,7 @@ const ATTRIBUTES: &[(&str, &[&str])] = &[
     ),
     ("#[schema(max_items = 1000)]", &["RecoverShardsRequest.gone"]),
     ("#[schema(max_items = 4096)]", &["RecoverShardsRequest.shards", "WarmCacheRequest.shards"]),
+    ("#[derive(serde::Serialize)]", &["EventFilter"]),
     // Other forms than the fields have.
     (
         r#"#[serde(flatten, serialize_with = "crate::json::rule_scope")] #[schema(value_type = crate::json::RuleScope<'static>)]"#,

@@ -38,6 +38,12 @@ pub enum Command {
     Suppress(crate::commands::suppress::SuppressArgs),
     /// The audit log: find the records of checks, changes and calls; prove, verify and export them.
     Audit(crate::commands::audit::AuditArgs),
+    /// Show events as they happen: opt-outs, lists, violations at the gate, checks.
+    Events(crate::commands::events::Events),
+    /// Send events to other systems, and take STOP messages from Twilio, Telnyx and Bandwidth.
+    Webhook(crate::commands::webhook::WebhookArgs),
+    /// Bring registries into force at the gate step by step, and see what they would have stopped.
+    Rollout(crate::commands::rollout::RolloutArgs),
     /// Show what was checked in a period, which calls had no fitting check, and how old the lists were.
     Report(crate::commands::report::Report),
     /// Show what is held now, and what was checked today.

@@ -15,6 +15,13 @@ pub struct Bound {
     pub address: SocketAddr,
 }
 
+/// Raises the limit on open files as far as a process may: shells begin with 1,024, and each subscriber takes one.
+pub fn allow_many_files() {
+    use nix::sys::resource::{Resource::RLIMIT_NOFILE, getrlimit, setrlimit};
+    // Where it cannot be raised, it stays.
+    let _ = getrlimit(RLIMIT_NOFILE).and_then(|(_, most)| setrlimit(RLIMIT_NOFILE, most, most));
+}
+
 /// Binds the address of a setting (`host:port`; port 0 lets the system choose).
 pub fn bind(setting: Setting, address: &str) -> Result<Bound> {
     bind_plain(address).map_err(|error| {

@@ -41,6 +41,7 @@ fn main() -> ExitCode {
     tell_what_is_planted();
     panics::mask_numbers();
     let args = Args::parse();
+    listen::allow_many_files();
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build().context("start the runtime") {
         Ok(runtime) => runtime,
         Err(error) => return output::fail(&error),
@@ -70,6 +71,9 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Registry(asked) => commands::registry::run(asked).await,
         Command::Suppress(asked) => commands::suppress::run(asked).await,
         Command::Audit(asked) => commands::audit::run(asked).await,
+        Command::Events(asked) => commands::events::run(asked).await,
+        Command::Webhook(asked) => commands::webhook::run(asked).await,
+        Command::Rollout(asked) => commands::rollout::run(asked).await,
         Command::Report(asked) => commands::report::report(asked).await,
         Command::Stats(asked) => commands::report::stats(asked).await,
         Command::Rule(asked) => commands::rule::run(asked).await,

@@ -10,11 +10,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::audit::Actor;
 use crate::block::{Block, BlockId};
+use crate::cell::{Cell, CellName};
 use crate::counts::Counts;
 use crate::erasure::Erased;
 use crate::exemption::Exemption;
+use crate::feed::FeedEntry;
 use crate::ids::{Position, RegistryId, RequestId, TenantId, VersionId};
-use crate::journal::LogHead;
 use crate::number::PhoneNumber;
 use crate::record::Record;
 use crate::suppression::{Removal, Suppression};
@@ -209,11 +210,11 @@ pub enum ShardCommand {
         /// Say what would be erased, and change nothing.
         dry_run: bool,
     },
-    /// Another command, whose changes of opt-outs and exemptions go into the journal. Whoever looks at what a command does looks at
-    /// [`ShardCommand::bare`].
-    Audited {
+    /// Another command, whose changes of opt-outs and exemptions go into the feed, and perhaps the journal. Whoever looks at what a
+    /// command does looks at [`ShardCommand::bare`].
+    Attributed {
         /// Who gives it.
-        by: Actor,
+        by: Attribution,
         /// The command.
         command: Box<ShardCommand>,
     },
@@ -230,8 +231,19 @@ pub enum ShardCommand {
         /// The last entry that is.
         through: Position,
     },
-    /// Replaces the head of the audit log, unless somebody else has done so since it was read.
-    SetLogHead(LogHead),
+    /// Replaces what a cell holds, unless somebody else has done so since it was read.
+    SetCell(CellName, Cell),
+    /// Adds to the feed of violations. What comes again is added again, with the same ids.
+    Publish(FeedEntry),
+}
+
+/// Who gives a command, and when.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Attribution {
+    /// Who, and when.
+    pub actor: Actor,
+    /// Whether an audit log is open, so that somebody will archive the journal.
+    pub is_audited: bool,
 }
 
 /// The complete content of a range of blocks, as far as they belong to the shard: a block in the range that is not named is empty.
@@ -430,8 +442,8 @@ pub enum ShardRefusal {
     /// Nobody archives what waits here.
     #[error("the journal is full: its records wait for the archive of the audit log")]
     JournalFull,
-    /// A head of the audit log that was made from an earlier one.
-    #[error("another router has added to the audit log meanwhile")]
+    /// A value of a cell that was made from an earlier one.
+    #[error("another router has changed it meanwhile")]
     Overtaken,
 }
 
@@ -439,14 +451,14 @@ pub enum ShardRefusal {
 
 impl ShardCommand {
     /// What it does, and who gives it if it says so.
-    pub fn bare(self) -> (Option<Actor>, ShardCommand) {
+    pub fn bare(self) -> (Option<Attribution>, ShardCommand) {
         match self {
-            ShardCommand::Audited { by, command } => (Some(by), command.bare().1),
+            ShardCommand::Attributed { by, command } => (Some(by), command.bare().1),
             command => (None, command),
         }
     }
 
-    /// Whether it can change an opt-out or an exemption, and so leaves records in the audit log.
+    /// Whether it can change an opt-out or an exemption, and so leaves events and records.
     pub fn is_recorded(&self) -> bool {
         match self {
             ShardCommand::Suppress(_)
@@ -469,10 +481,11 @@ impl ShardCommand {
             | ShardCommand::Barrier { .. }
             | ShardCommand::Claim { .. }
             | ShardCommand::Unclaim { .. }
-            | ShardCommand::Audited { .. }
+            | ShardCommand::Attributed { .. }
             | ShardCommand::Record { .. }
             | ShardCommand::Trim { .. }
-            | ShardCommand::SetLogHead(_) => false,
+            | ShardCommand::SetCell(..)
+            | ShardCommand::Publish(_) => false,
         }
     }
 }

@@ -34,6 +34,9 @@ pub struct Counts {
     pub suppressions_added: u64,
     /// Suppressions removed.
     pub suppressions_removed: u64,
+    /// Calls at the gate, by the words of [`crate::gate::Passage`].
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub gate: BTreeMap<String, u64>,
 }
 
 // === impl Counts ===
@@ -68,6 +71,7 @@ impl Counts {
             requests,
             suppressions_added,
             suppressions_removed,
+            gate,
         } = other;
         self.checks += checks;
         self.clear += clear;
@@ -80,6 +84,7 @@ impl Counts {
         self.requests += requests;
         self.suppressions_added += suppressions_added;
         self.suppressions_removed += suppressions_removed;
+        gate.iter().for_each(|(word, count)| bump(&mut self.gate, word, *count));
     }
 
     /// Raises each counter to what another one has, where that is more: of two states of the same sum, the later one.
@@ -102,6 +107,7 @@ impl Counts {
             requests,
             suppressions_added,
             suppressions_removed,
+            gate,
         } = other;
         self.checks = self.checks.max(*checks);
         self.clear = self.clear.max(*clear);
@@ -114,6 +120,7 @@ impl Counts {
         self.requests = self.requests.max(*requests);
         self.suppressions_added = self.suppressions_added.max(*suppressions_added);
         self.suppressions_removed = self.suppressions_removed.max(*suppressions_removed);
+        raise(&mut self.gate, gate);
     }
 
     /// Whether nothing was counted.

@@ -1,18 +1,15 @@
 //! A shard's journal: records that are replicated, and wait for the archive of the audit log.
 //!
 //! It holds the batches that routers have made of their checks, and what each command changed of opt-outs and exemptions. Whoever
-//! archives reads it from its beginning, and trims it. One shard also keeps the head of the log, by which those who archive take turns.
+//! archives reads it from its beginning, and trims it.
 
 use serde::{Deserialize, Serialize};
 
 use crate::audit::Actor;
 use crate::exemption::Exemption;
-use crate::ids::{Position, RegistryId, RequestId, ShardId, TenantId};
+use crate::ids::{Position, RegistryId, RequestId, TenantId};
 use crate::number::PhoneNumber;
 use crate::suppression::{Origin, Removal, Scope};
-
-/// The shard that keeps the head of the log.
-pub const HEAD_SHARD: ShardId = ShardId(0);
 
 /// One entry of a journal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -83,23 +80,4 @@ pub struct JournalPage {
     pub entries: Vec<(Position, JournalEntry)>,
     /// Whether there are more.
     pub more: bool,
-}
-
-/// The head of the audit log. Nodes do not look into it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LogHead {
-    /// Counts its changes; 0 before the first.
-    pub version: u64,
-    /// What those who archive have written.
-    #[serde(with = "serde_bytes")]
-    pub bytes: Vec<u8>,
-}
-
-// === impl LogHead ===
-
-impl LogHead {
-    /// Whether it may take the place of the stored one: it was made from that, or it is that, sent again.
-    pub fn follows(&self, stored: &LogHead) -> bool {
-        self.version == stored.version + 1 || self == stored
-    }
 }

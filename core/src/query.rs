@@ -7,10 +7,12 @@ use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
 use crate::block::{Block, BlockId};
+use crate::cell::{Cell, CellName};
 use crate::counts::Counts;
 use crate::exemption::{Exemption, Ground};
+use crate::feed::{FeedPage, Topic};
 use crate::ids::{RegistryId, TenantId, VersionId};
-use crate::journal::{JournalPage, LogHead};
+use crate::journal::JournalPage;
 use crate::number::PhoneNumber;
 use crate::record::{Record, Table};
 use crate::suppression::{Removal, Suppression};
@@ -62,8 +64,17 @@ pub enum ShardQuery {
     },
     /// The beginning of the journal.
     Journal,
-    /// The head of the audit log.
-    LogHead,
+    /// What a cell holds.
+    Cell(CellName),
+    /// A part of a feed.
+    Feed {
+        /// Which.
+        topic: Topic,
+        /// Behind how many of its events; without it, only how far the feed reaches.
+        after: Option<u64>,
+        /// How long to wait for more if it ends there, milliseconds.
+        wait_ms: u32,
+    },
 }
 
 /// Which exemptions.
@@ -193,8 +204,10 @@ pub enum ShardAnswer {
     },
     /// The beginning of the journal.
     Journal(JournalPage),
-    /// The head of the audit log.
-    LogHead(LogHead),
+    /// What a cell holds.
+    Cell(Cell),
+    /// A part of a feed.
+    Feed(FeedPage),
 }
 
 /// One suppression in an answer.

@@ -29,7 +29,7 @@ pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// | 1 | its members read each other's values by names, and know what a level is; states' registries get their states' months |
 /// | 2 | the catalog holds API keys ([`crate::access`]) |
 /// | 3 | shards erase what was said of a person ([`crate::erasure`]) |
-/// | 4 | checks and changes are recorded in an audit log ([`crate::audit`]) |
+/// | 4 | checks and changes are recorded in an audit log ([`crate::audit`]); there are feeds, webhooks and rollouts ([`crate::feed`]) |
 pub const LEVEL: u32 = 4;
 
 /// What a process runs. One that does not say so runs release 0.1.

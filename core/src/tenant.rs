@@ -9,7 +9,9 @@ use serde::{Deserialize, Serialize};
 pub use self::all::Tenants;
 use crate::area::Area;
 use crate::audit::Policy;
+use crate::gate::Stage;
 use crate::ids::{RegistryId, TenantId};
+use crate::webhook::Webhook;
 
 /// The tenant that is meant where none is named. It exists from the founding on.
 pub const DEFAULT_TENANT: &str = "default";
@@ -31,6 +33,12 @@ pub struct Tenant {
     /// How its records in the audit log are made and kept.
     #[serde(default, skip_serializing_if = "Policy::is_default")]
     pub audit: Policy,
+    /// The registries that the gate does not simply enforce for it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub rollout: BTreeMap<RegistryId, Stage>,
+    /// Its webhooks, by name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub webhooks: BTreeMap<String, Webhook>,
 }
 
 /// What a tenant holds and what it requires.
@@ -74,7 +82,8 @@ pub struct Requires {
 impl Tenant {
     /// One that was just made.
     pub fn new(id: TenantId, name: &str, terms: Terms) -> Tenant {
-        Tenant { id, name: name.into(), terms, edition: 1, audit: Policy::default() }
+        let (audit, rollout, webhooks) = Default::default();
+        Tenant { id, name: name.into(), terms, edition: 1, audit, rollout, webhooks }
     }
 }
 

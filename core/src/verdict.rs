@@ -7,6 +7,7 @@
 
 mod missing;
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use jiff::civil::Date;
@@ -298,6 +299,23 @@ impl Cause {
 }
 
 impl Judgement {
+    /// The words for why it is not CLEAR: its reasons, or its cause.
+    pub fn grounds(&self) -> Vec<String> {
+        match self.verdict {
+            Verdict::Unknown(cause) => vec![cause.as_str().into()],
+            _ => self.reasons.iter().map(|reason| reason.as_str().into()).collect(),
+        }
+    }
+
+    /// The registries behind it, each once: those that list the number, or are missing, or else were asked.
+    pub fn registries(&self) -> Vec<String> {
+        let counts = |evidence: &&Evidence| self.verdict == Verdict::Clear || (evidence.listed && !evidence.lifted);
+        let asked = self.evidence.iter().filter(counts).map(|evidence| &evidence.registry);
+        let names: BTreeSet<&String> =
+            asked.chain(self.missing.iter().filter_map(|list| list.registry.as_ref())).collect();
+        names.into_iter().filter(|name| !name.is_empty()).cloned().collect()
+    }
+
     /// The judgement when too few replicas answered.
     pub fn unavailable() -> Judgement {
         Judgement::unknown(Cause::Unavailable)

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use crate::internal::JoinRequest;
-use crate::v1::{CreatedKey, RegistrySettings};
+use crate::v1::{CreateWebhookRequest, CreatedKey, CreatedWebhook, RegistrySettings, UpdateWebhookRequest};
 
 impl fmt::Debug for JoinRequest {
     /// Shows all but the join token.
@@ -17,12 +17,18 @@ impl fmt::Debug for JoinRequest {
     }
 }
 
-impl fmt::Debug for CreatedKey {
-    /// Shows all but the key itself.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("CreatedKey").field("key", &self.key).finish_non_exhaustive()
-    }
+/// Has messages show one field alone.
+macro_rules! only {
+    ($($message:ident.$field:ident),+) => {$(
+        impl fmt::Debug for $message {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.debug_struct(stringify!($message)).field(stringify!($field), &self.$field).finish_non_exhaustive()
+            }
+        }
+    )+};
 }
+
+only!(CreatedKey.key, CreatedWebhook.webhook, CreateWebhookRequest.name, UpdateWebhookRequest.name);
 
 impl fmt::Debug for RegistrySettings {
     /// Shows all but the provider's key.

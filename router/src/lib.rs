@@ -28,6 +28,7 @@ mod testing;
 pub use dnc_admin::keys::generate as generate_api_key;
 pub use dnc_audit::AuditOptions;
 pub use dnc_client as client;
+pub use dnc_events::EventOptions;
 pub use dnc_lists::import::{ImportOptions, ready};
 pub use dnc_lists::secrets::random_secret_key;
 pub use dnc_lists::sync::SyncOptions;

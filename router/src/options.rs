@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use dnc_admin::backup::BackupOptions;
 use dnc_audit::AuditOptions;
+use dnc_events::EventOptions;
 use dnc_lists::import::ImportOptions;
 use dnc_lists::schedule::BadSchedule;
 use dnc_lists::sync::SyncOptions;
@@ -79,6 +80,8 @@ pub struct Options {
     pub backup: BackupOptions,
     /// The audit log.
     pub audit: AuditOptions,
+    /// Subscribers and webhooks.
+    pub events: EventOptions,
 }
 
 /// Where a page comes from, as browsers say it: scheme, host, and port unless it is the scheme's own.
@@ -177,7 +180,7 @@ impl Default for Options {
             max_bulk_rest: 1_000,
             max_body_bytes: 1 << 20,
             max_in_flight: 4_096,
-            max_connections: 4_096,
+            max_connections: 10_000,
             // nginx and the balancers of clouds close after 60 s.
             header_read_ms: 90_000,
             max_connection_age_s: 1_800,
@@ -192,6 +195,7 @@ impl Default for Options {
             sync: SyncOptions::default(),
             backup: BackupOptions::default(),
             audit: AuditOptions::default(),
+            events: EventOptions::default(),
         }
     }
 }
@@ -237,7 +241,9 @@ impl Options {
             ("import.stage_s", import.stage_s, 7 * 24 * 3_600),
             ("import.limit_s", import.limit_s, 7 * 24 * 3_600),
         ];
-        for (name, value, max) in bounds.into_iter().chain(self.sync.bounds()).chain(self.audit.bounds()) {
+        for (name, value, max) in
+            bounds.into_iter().chain(self.sync.bounds()).chain(self.audit.bounds()).chain(self.events.bounds())
+        {
             if value == 0 {
                 return Err(BadOptions::Zero(name));
             }

@@ -155,6 +155,8 @@ async fn run_on(
     // It outlasts the servers: a strict check that is under way waits for it.
     let mut recording = JoinSet::new();
     recording.spawn(state.audit.recorder().clone().run());
+    recording.spawn(state.violations.clone().run());
+    background.spawn(state.webhooks.clone().keep_delivering(serving.clone()));
     background.spawn(rules::count(cache.clone(), serving.clone()));
     background.spawn(state.imports.clone().keep_pruning(serving.clone()));
     background.spawn(state.syncs.clone().follow_schedules());
@@ -182,13 +184,21 @@ async fn run_on(
     let ended = async {
         while servers.join_next().await.is_some() {}
         while background.join_next().await.is_some() {}
+        state.events.finish().await;
     };
     if tokio::time::timeout_at(deadline, ended).await.is_err() {
         warn!(limit = ?SHUTDOWN, "requests were under way at the end");
     }
-    recording.abort_all();
+    recording.shutdown().await;
     let last = Instant::now() + LAST_COUNTS;
-    let (counted, recorded) = tokio::join!(state.counting.write(&cluster, last), state.audit.recorder().finish(last));
+    let (counted, recorded, published) = tokio::join!(
+        state.counting.write(&cluster, last),
+        state.audit.recorder().finish(last),
+        state.violations.write(last)
+    );
+    if !published {
+        warn!("the last violations could not be published");
+    }
     if !counted {
         warn!("what was counted last could not be written");
     }

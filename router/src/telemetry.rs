@@ -83,6 +83,11 @@ impl Tally {
     }
 }
 
+/// What has become of a call at the gate.
+pub fn gate(passage: &'static str) {
+    metrics::counter!("dnc_gate_calls_total", "passage" => passage).increment(1);
+}
+
 /// A bulk of this many numbers arrived.
 pub fn bulk(size: usize) {
     // Sizes are far below 2^53, so the conversion is exact.
@@ -120,6 +125,8 @@ pub fn describe() {
     dnc_optouts::telemetry::describe();
     dnc_admin::telemetry::describe();
     dnc_audit::telemetry::describe();
+    dnc_events::telemetry::describe();
+    metrics::describe_counter!("dnc_gate_calls_total", "calls at the gate: clear, stopped, or let_pass by a rollout");
     metrics::describe_counter!("dnc_checks_total", "numbers checked, by verdict and API");
     metrics::describe_histogram!(
         "dnc_check_duration_seconds",

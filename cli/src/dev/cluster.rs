@@ -100,6 +100,11 @@ impl Cluster {
             spool_dir: part_folder(folder, "spool")?,
             secret_key_file: secret_key::file(folder, "secret.key")?,
             audit: if is_audited { audit(folder)? } else { AuditOptions::default() },
+            // Webhooks may go to what a developer runs on the same machine.
+            events: dnc_router::EventOptions {
+                private_targets: vec!["127.0.0.0/8".parse()?, "::1/128".parse()?],
+                ..Default::default()
+            },
             ..dnc_router::Options::default()
         };
         let listeners = dnc_router::Listeners { grpc, http, tls: Tls::clear() };

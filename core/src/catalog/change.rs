@@ -7,11 +7,13 @@ use serde::{Deserialize, Serialize};
 use super::{Duty, Founding, Move, Purpose, Refusal, RestorePart, Restored, ShardMap, Survivor};
 use crate::access::{KeyId, KeyRecord};
 use crate::audit::{Actor, Policy};
+use crate::gate::Stage;
 use crate::ids::{NodeId, RegistryId, RequestId, TenantId, VersionId};
 use crate::registry::{Claim, Content, RegistryKind, Settings, SyncRecord};
 use crate::release::Release;
 use crate::rule::Rule;
 use crate::tenant::Terms;
+use crate::webhook::Webhook;
 
 /// Where a node listens, each as `host:port`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -318,6 +320,31 @@ pub enum Change {
         edition: u64,
         /// All of it.
         policy: Policy,
+    },
+    /// Says how far the gate heeds a registry for a tenant.
+    SetRollout {
+        /// For which.
+        tenant: TenantId,
+        /// Which registry.
+        registry: RegistryId,
+        /// None enforces it.
+        stage: Option<Stage>,
+    },
+    /// Adds a webhook, or puts its next edition in its place.
+    SetWebhook {
+        /// Whose.
+        tenant: TenantId,
+        /// Its name.
+        name: String,
+        /// All of it.
+        webhook: Box<Webhook>,
+    },
+    /// Removes a webhook, if it is there.
+    RemoveWebhook {
+        /// Whose.
+        tenant: TenantId,
+        /// Its name.
+        name: String,
     },
 }
 

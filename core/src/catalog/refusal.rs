@@ -212,6 +212,15 @@ pub enum Refusal {
     /// A change that could not be recorded is not made.
     #[error("too many changes wait for the archive of the audit log, and nothing was changed: see `dnc audit status`")]
     ArchiveBehind,
+    /// A rollout of what has none.
+    #[error("litigation lists and opt-outs always stop a call")]
+    AlwaysEnforced,
+    /// No such webhook.
+    #[error("there is no webhook of this name")]
+    UnknownWebhook,
+    /// Another webhook has this name.
+    #[error("there is a webhook of this name already")]
+    WebhookNameTaken,
 }
 
 // === impl Refusal ===

@@ -18,6 +18,9 @@ pub struct SyncState {
     pub next_ms: Option<u64>,
     /// What came of the last ones, oldest first.
     pub history: VecDeque<SyncRecord>,
+    /// The revisions that the newest of these have made: their places among the events of the catalog.
+    #[serde(default, skip_serializing_if = "VecDeque::is_empty")]
+    pub revisions: VecDeque<u64>,
 }
 
 /// The right of one router to sync a registry, until it ends or is renewed.

@@ -11,11 +11,12 @@ use dnc_core::catalog::{
     Catalog, Change, Duty, Founding, Lineage, Move, Moves, NewRegistry, NextIds, Node, NodeAddresses, PastPlan, Plan,
     Purpose, Recoveries, Recovery, Repair, RestorePart, Restored, Restoring, ShardMap, Survivor,
 };
-use dnc_core::command::{Addition, Edit, Run, ShardCommand};
+use dnc_core::cell::{Cell, CellName};
+use dnc_core::command::{Addition, Attribution, Edit, Run, ShardCommand};
 use dnc_core::counts::Counts;
 use dnc_core::exemption::Months;
+use dnc_core::feed::{FeedEntry, Item, OptOutChange, OptOutState, Violation};
 use dnc_core::ids::{Position, RegistryId, RequestId, ShardId, TenantId, VersionId};
-use dnc_core::journal::LogHead;
 use dnc_core::listfile::Format;
 use dnc_core::number::PhoneNumber;
 use dnc_core::record::Record;
@@ -28,6 +29,7 @@ use dnc_core::rule::{Pattern, Rule};
 use dnc_core::shared_map::SharedMap;
 use dnc_core::suppression::Removal;
 use dnc_core::tenant::{AreaSet, Holds, Requires, Tenant, Terms};
+use dnc_core::webhook::{Direction, EventFilter, Inbound, Outbound, Provider, Webhook};
 use jiff::civil::date;
 
 use crate::entries::{exemption, suppression};
@@ -170,7 +172,7 @@ fn registry() -> Registry {
         previous: Some(VersionId(8)),
         summoned: Some(VersionId(10)),
         versions: versions.into_iter().map(|version| (version.id, version)).collect(),
-        sync: SyncState { claim: Some(claim()), next_ms: Some(9), history: [record()].into() },
+        sync: SyncState { claim: Some(claim()), next_ms: Some(9), history: [record()].into(), revisions: [].into() },
         given_up: Extent::default(),
     }
 }
@@ -276,7 +278,50 @@ pub fn catalog_4() -> Catalog {
         log: Some(OpenLog { key: "log+1+k".into(), since: 40 }),
         waiting: [(41, Arc::new(waiting))].into_iter().collect(),
     };
-    Catalog { level: 4, audit, tenants: [Tenant { audit: policy(), ..tenant() }].into_iter().collect(), ..catalog_2() }
+    let rollout = "shadow".parse().into_iter().map(|stage| (RegistryId(1), stage)).collect();
+    let tenant = Tenant { audit: policy(), rollout, webhooks: [("crm".into(), *webhook(true))].into(), ..tenant() };
+    let mut catalog = Catalog { level: 4, audit, tenants: [tenant].into_iter().collect(), ..catalog_2() };
+    catalog.registries.values_mut().for_each(|registry| registry.sync.revisions.push_back(39));
+    catalog
+}
+
+fn webhook(is_outbound: bool) -> Box<Webhook> {
+    let secret = SealedKey { nonce: [3; 12], ciphertext: vec![4, 5] };
+    let [event_types, phone_patterns, providers, severities] = ["t", "p", "r", "s"].map(|word| vec![word.into()]);
+    let direction = match is_outbound {
+        true => Direction::Outbound(Outbound {
+            url: "https://crm.example/".into(),
+            filter: EventFilter { event_types, phone_patterns, providers, severities },
+            from: "AQ".into(),
+            previous: Some((secret.clone(), 7)),
+            paused: Some("gone".into()),
+        }),
+        false => Direction::Inbound(Inbound {
+            provider: Provider::Twilio,
+            url: "https://dnc.example/".into(),
+            scope: "tenant".into(),
+        }),
+    };
+    Box::new(Webhook { id: RequestId(6), edition: 2, secret, direction })
+}
+
+fn feed_entry(number: PhoneNumber) -> FeedEntry {
+    let (id, tenant) = (RequestId(8), TENANT);
+    let change = OptOutChange {
+        tenant,
+        registry: RegistryId(2),
+        scope: dnc_core::suppression::Scope::Tenant,
+        origin: dnc_core::suppression::Origin::Consumer,
+        expires_ms: Some(9),
+        state: OptOutState::Expired,
+    };
+    let (verdict, reasons, registries, call_id) =
+        ("LISTED".into(), vec!["r".into()], vec!["federal".into()], "c".into());
+    let violation = Violation { id, tenant, number, at_ms: 4, stopped: true, verdict, reasons, registries, call_id };
+    FeedEntry {
+        at_ms: 5,
+        items: vec![Item::OptOuts(change, vec![(number, id)]), Item::Violation(violation), Item::Dropped(tenant, 3)],
+    }
 }
 
 fn actor() -> Actor {
@@ -394,6 +439,10 @@ pub fn changes() -> Vec<Change> {
         Change::OpenAudit { key: "log+1+k".into() },
         Change::Archived { through: 40 },
         Change::SetAuditPolicy { tenant: TENANT, edition: 4, policy: policy() },
+        Change::SetRollout { tenant: TENANT, registry: RegistryId(1), stage: "10".parse().ok() },
+        Change::SetWebhook { tenant: TENANT, name: "crm".into(), webhook: webhook(true) },
+        Change::SetWebhook { tenant: TENANT, name: "sms".into(), webhook: webhook(false) },
+        Change::RemoveWebhook { tenant: TENANT, name: "crm".into() },
     ]
 }
 
@@ -414,6 +463,7 @@ pub fn counts() -> Counts {
         requests: 9,
         suppressions_added: 10,
         suppressions_removed: 11,
+        gate: BTreeMap::new(),
     }
 }
 
@@ -472,9 +522,13 @@ pub fn commands() -> Vec<ShardCommand> {
         ShardCommand::GrantMany { grants: vec![(number, exemption())] },
         ShardCommand::RevokeMany { tenant, exemptions: vec![(number, RequestId(5))], removal: removal() },
         ShardCommand::Erase { number, tenant, dry_run: false },
-        ShardCommand::Audited { by: actor(), command: Box::new(ShardCommand::Suppress(addition())) },
+        ShardCommand::Attributed {
+            by: Attribution { actor: actor(), is_audited: true },
+            command: Box::new(ShardCommand::Suppress(addition())),
+        },
         ShardCommand::Record { batch: vec![1, 2], room: 9 },
         ShardCommand::Trim { through: Position { term: 2, index: 9 } },
-        ShardCommand::SetLogHead(LogHead { version: 3, bytes: vec![1, 2] }),
+        ShardCommand::SetCell(CellName::AuditHead, Cell { version: 3, bytes: vec![1, 2] }),
+        ShardCommand::Publish(feed_entry(number)),
     ]
 }

@@ -1,9 +1,11 @@
 //! Questions to a shard's leader: what checks do not ask.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_consensus::ReadError;
 use dnc_core::codec;
+use dnc_core::feed::Topic;
 use dnc_core::ids::ShardId;
 use dnc_core::query::ShardQuery;
 use dnc_proto::internal as wire;
@@ -12,10 +14,21 @@ use tokio::time::{Instant, timeout_at};
 use tonic::Status;
 
 use super::{MAX_LIMIT, Service};
-use crate::shard::ShardError;
+use crate::shard::{Shard, ShardError};
 
 /// Questions, and other work that reads much, that are answered at a time.
 pub(super) const SCANS_AT_ONCE: usize = 8;
+
+/// Waits while a feed ends at this place. It holds no turn, and any replica can: they all apply what is committed.
+async fn wait_for_feed(shard: &Arc<Shard>, topic: Topic, after: u64, limit: Duration) {
+    let mut grown = shard.watch_feeds();
+    let ends_there = || {
+        let shard = Arc::clone(shard);
+        tokio::task::spawn_blocking(move || shard.feed_end(topic).is_ok_and(|end| end == after))
+    };
+    let waiting = async { while ends_there().await.unwrap_or(false) && grown.changed().await.is_ok() {} };
+    let _ = tokio::time::timeout(limit, waiting).await;
+}
 
 // === impl Service ===
 
@@ -29,6 +42,9 @@ impl Service {
         let deadline = Instant::now() + limit;
         let node = self.identity.node;
         let unavailable = |why: String| Ok(wire::ShardQueryResponse { outcome: Some(Outcome::Unavailable(why)), node });
+        if let ShardQuery::Feed { topic, after: Some(after), wait_ms: wait @ 1.. } = query {
+            wait_for_feed(&replica.shard, topic, after, Duration::from_millis(wait.into()).min(limit * 3 / 4)).await;
+        }
         let Ok(turn) = timeout_at(deadline, self.scans.clone().acquire_owned()).await else {
             return unavailable("too many questions at a time".into());
         };

@@ -4,21 +4,22 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use dnc_consensus::{Keyspace, MachineError, Transition};
-use dnc_core::audit::Actor;
 use dnc_core::codec;
+use dnc_core::command::Attribution;
 use dnc_core::exemption::Exemption;
+use dnc_core::feed::{FeedEntry, OptOutChange, OptOutState, Topic};
 use dnc_core::ids::{RegistryId, RequestId, TenantId};
 use dnc_core::journal::Event;
 use dnc_core::number::PhoneNumber;
 use dnc_core::suppression::{Removal, Suppression};
 
-use super::ShardError;
 use super::bundles::{Attributes, MAX_AT_ONCE, MAX_MEMBERS, Members, common};
 use super::journal::{self, Notes};
 use super::keys::{self, BundleId, EntryName, ExemptionName, LiveKey};
 use super::live_index::{Change, Effect};
 use super::loaded::Loaded;
 use super::records::{EntryValue, Kept, Trace, read};
+use super::{ShardError, feed};
 
 /// Changes of one command to suppressions and exemptions, on their way into the state.
 pub struct Draft<'d, 't> {
@@ -39,15 +40,19 @@ pub struct Draft<'d, 't> {
     standing: Vec<PhoneNumber>,
     /// Numbers for which something was removed or ended.
     past: Vec<PhoneNumber>,
-    /// What the journal is told, if the command says who gives it.
+    /// What the journal is told, if the command is audited.
     notes: Option<Notes>,
+    /// What the feed is told, if the command says when it is given; and the feed's room.
+    events: Option<(FeedEntry, u64)>,
 }
 
 // === impl Draft ===
 
 impl<'d, 't> Draft<'d, 't> {
-    /// No change yet.
-    pub fn new(tx: &'d mut Transition<'t>, by: Option<Actor>) -> Draft<'d, 't> {
+    /// No change yet, in one of so many shards.
+    pub fn new(tx: &'d mut Transition<'t>, by: Option<Attribution>, shards: u32) -> Draft<'d, 't> {
+        let events =
+            |by: &Attribution| (FeedEntry { at_ms: by.actor.at_ms, items: Vec::new() }, Topic::OptOuts.room(shards));
         Draft {
             tx,
             writes: Vec::new(),
@@ -58,7 +63,8 @@ impl<'d, 't> Draft<'d, 't> {
             changes: Vec::new(),
             standing: Vec::new(),
             past: Vec::new(),
-            notes: by.map(Notes::new),
+            events: by.as_ref().map(events),
+            notes: by.filter(|by| by.is_audited).map(|by| Notes::new(by.actor)),
         }
     }
 
@@ -100,8 +106,26 @@ impl<'d, 't> Draft<'d, 't> {
         }
     }
 
+    /// Tells the feed what becomes of a suppression.
+    fn publish(&mut self, name: EntryName, suppression: &Suppression, state: OptOutState) {
+        if let Some((entry, _)) = &mut self.events {
+            let Suppression { scope, origin, expires_ms, .. } = suppression;
+            let EntryName { number, registry, tenant, id } = name;
+            let change = OptOutChange {
+                tenant,
+                registry,
+                scope: scope.clone(),
+                origin: *origin,
+                expires_ms: *expires_ms,
+                state,
+            };
+            entry.add(change, number, id);
+        }
+    }
+
     /// A suppression stands from now on.
     pub fn list(&mut self, name: EntryName, suppression: Suppression) {
+        self.publish(name, &suppression, OptOutState::Added);
         self.note(name.tenant, name.number, Some(name.id), || journal::suppressed(name.registry, &suppression));
         if let Some(end) = suppression.expires_ms {
             self.put(name.due(end), Vec::new());
@@ -115,6 +139,11 @@ impl<'d, 't> Draft<'d, 't> {
     /// A suppression that stands is removed; its trace stays.
     pub fn remove(&mut self, name: EntryName, suppression: Suppression, removal: Removal) -> Result<(), ShardError> {
         self.note(name.tenant, name.number, Some(name.id), || Event::Released(removal.clone()));
+        self.publish(
+            name,
+            &suppression,
+            if removal.request.is_some() { OptOutState::Removed } else { OptOutState::Expired },
+        );
         if !self.leave_bundle(name)? {
             Attributes::of(&suppression)?.keys_of(name).into_iter().for_each(|key| self.delete(key));
         }
@@ -281,6 +310,9 @@ impl<'d, 't> Draft<'d, 't> {
         self.write_left()?;
         if let Some(notes) = self.notes.take() {
             notes.write(self.tx)?;
+        }
+        if let Some((entry, room)) = self.events.take() {
+            feed::append(self.tx, Topic::OptOuts, &entry, room)?;
         }
         for ((registry, tenant), by) in &self.live {
             let key = keys::live(*registry, *tenant);

@@ -1,4 +1,4 @@
-//! The journal: records that wait for the archive of the audit log ([`dnc_core::journal`]), and the head of that log.
+//! The journal: records that wait for the archive of the audit log ([`dnc_core::journal`]).
 
 use std::ops::ControlFlow;
 
@@ -7,14 +7,13 @@ use dnc_core::audit::Actor;
 use dnc_core::codec;
 use dnc_core::exemption::Exemption;
 use dnc_core::ids::{Position, RegistryId, RequestId, TenantId};
-use dnc_core::journal::{Changes, Event, JournalEntry, JournalPage, LogHead};
+use dnc_core::journal::{Changes, Event, JournalEntry, JournalPage};
 use dnc_core::number::PhoneNumber;
 use dnc_core::suppression::Suppression;
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::query::MAX_BYTES;
-use super::records::{said, said_of_exemption};
+use super::records::{read_or_default, said, said_of_exemption};
 use super::{ShardError, keys, scan_from};
 
 /// Where the journal begins, and how much it holds.
@@ -33,12 +32,12 @@ pub struct Notes {
 
 /// How many bytes wait.
 pub fn bytes(state: &Keyspace) -> Result<u64, ShardError> {
-    Ok(read::<Extent>(state, keys::JOURNAL_EXTENT)?.bytes)
+    Ok(read_or_default::<Extent>(state, &[keys::JOURNAL_EXTENT])?.bytes)
 }
 
 /// Adds the entry of the command that is being applied.
 pub fn append(tx: &mut Transition<'_>, entry: &JournalEntry) -> Result<(), ShardError> {
-    let mut extent: Extent = read(tx.state(), keys::JOURNAL_EXTENT)?;
+    let mut extent: Extent = read_or_default(tx.state(), &[keys::JOURNAL_EXTENT])?;
     let value = codec::encode(entry);
     extent.bytes += value.len() as u64;
     tx.put(&keys::journal(Position { term: tx.at().term, index: tx.at().index }), &value);
@@ -49,7 +48,7 @@ pub fn append(tx: &mut Transition<'_>, entry: &JournalEntry) -> Result<(), Shard
 /// Deletes the entries up to one, if that is there. After a recovery without a majority it may not be, and then those below its index
 /// may be others than were archived.
 pub fn trim(tx: &mut Transition<'_>, through: Position) -> Result<(), ShardError> {
-    let mut extent: Extent = read(tx.state(), keys::JOURNAL_EXTENT)?;
+    let mut extent: Extent = read_or_default(tx.state(), &[keys::JOURNAL_EXTENT])?;
     let (last, mut archived) = (keys::journal(through), Vec::new());
     walk(tx.state(), &extent, |key, value| {
         if key > last.as_slice() {
@@ -73,7 +72,7 @@ pub fn trim(tx: &mut Transition<'_>, through: Position) -> Result<(), ShardError
 /// The oldest entries, as many as an answer holds.
 pub fn page(state: &Keyspace) -> Result<JournalPage, ShardError> {
     let (mut page, mut bytes) = (JournalPage::default(), 0);
-    walk(state, &read(state, keys::JOURNAL_EXTENT)?, |key, value| {
+    walk(state, &read_or_default(state, &[keys::JOURNAL_EXTENT])?, |key, value| {
         bytes += value.len();
         if bytes > MAX_BYTES && !page.entries.is_empty() {
             page.more = true;
@@ -85,21 +84,12 @@ pub fn page(state: &Keyspace) -> Result<JournalPage, ShardError> {
     Ok(page)
 }
 
-/// The head of the audit log, as this shard has it.
-pub fn head(state: &Keyspace) -> Result<LogHead, ShardError> {
-    read(state, keys::LOG_HEAD)
-}
-
 fn walk(
     state: &Keyspace,
     extent: &Extent,
     each: impl FnMut(&[u8], &[u8]) -> Result<ControlFlow<()>, ShardError>,
 ) -> Result<(), ShardError> {
     scan_from(state, &[keys::JOURNAL], &keys::journal(Position { term: 0, index: extent.first }), each)
-}
-
-fn read<T: DeserializeOwned + Default>(state: &Keyspace, table: u8) -> Result<T, ShardError> {
-    Ok(state.get(&[table])?.map(|bytes| codec::decode(&bytes)).transpose()?.unwrap_or_default())
 }
 
 /// That an opt-out stands. Its details were read before it was taken, so nothing is lost by the default.

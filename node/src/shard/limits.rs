@@ -59,12 +59,7 @@ pub fn removal(removal: &Removal) -> Result<(), ShardRefusal> {
 
 /// Whether counters can be added to those of a day: neither too many words nor an overflow.
 pub fn counts(of_day: &Counts, more: &Counts) -> Result<(), ShardRefusal> {
-    let known = |words: &BTreeMap<String, u64>, more: &BTreeMap<String, u64>| {
-        let new = more.keys().filter(|word| !words.contains_key(*word)).count();
-        words.len() + new <= MAX_WORDS && more.keys().all(|word| word.len() <= MAX_WORD)
-    };
-    let fits = known(&of_day.unknown, &more.unknown)
-        && known(&of_day.reasons, &more.reasons)
+    let fits = words_fit(of_day, more)
         && numbers(more).all(|count| count <= MAX_COUNT)
         && numbers(of_day).all(|sum| sum <= MAX_SUM);
     if fits { Ok(()) } else { Err(ShardRefusal::TooLarge) }
@@ -72,10 +67,7 @@ pub fn counts(of_day: &Counts, more: &Counts) -> Result<(), ShardRefusal> {
 
 /// Whether the counters of a whole day are such as come of additions.
 pub fn day(counts: &Counts) -> Result<(), ShardRefusal> {
-    let known =
-        |words: &BTreeMap<String, u64>| words.len() <= MAX_WORDS && words.keys().all(|word| word.len() <= MAX_WORD);
-    let fits =
-        known(&counts.unknown) && known(&counts.reasons) && numbers(counts).all(|sum| sum <= MAX_SUM + MAX_COUNT);
+    let fits = words_fit(&Counts::default(), counts) && numbers(counts).all(|sum| sum <= MAX_SUM + MAX_COUNT);
     if fits { Ok(()) } else { Err(ShardRefusal::TooLarge) }
 }
 
@@ -86,6 +78,17 @@ pub fn versions<T>(versions: &[T]) -> Result<(), ShardRefusal> {
 
 fn texts(texts: &[&str]) -> Result<(), ShardRefusal> {
     if texts.iter().all(|text| text.len() <= MAX_TEXT) { Ok(()) } else { Err(ShardRefusal::TooLarge) }
+}
+
+/// Whether the words of counters are few and short, with those of more of them.
+fn words_fit(of_day: &Counts, more: &Counts) -> bool {
+    let fit = |words: &BTreeMap<String, u64>, more: &BTreeMap<String, u64>, most| {
+        let new = more.keys().filter(|word| !words.contains_key(*word)).count();
+        words.len() + new <= most && more.keys().all(|word| word.len() <= MAX_WORD)
+    };
+    fit(&of_day.unknown, &more.unknown, MAX_WORDS)
+        && fit(&of_day.reasons, &more.reasons, MAX_WORDS)
+        && fit(&of_day.gate, &more.gate, MAX_WORDS + dnc_core::catalog::MAX_REGISTRIES)
 }
 
 /// Every counter.
@@ -102,9 +105,10 @@ fn numbers(counts: &Counts) -> impl Iterator<Item = u64> + '_ {
         requests,
         suppressions_added,
         suppressions_removed,
+        gate,
     } = counts;
     let plain = [checks, clear, listed, exempted, errors, micros, requests, suppressions_added, suppressions_removed];
-    plain.into_iter().chain(unknown.values()).chain(reasons.values()).copied()
+    plain.into_iter().chain(unknown.values()).chain(reasons.values()).chain(gate.values()).copied()
 }
 
 #[cfg(test)]

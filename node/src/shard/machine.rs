@@ -67,6 +67,9 @@ impl Machine for Shard {
 
     fn applied(&self, at: LogPosition) {
         self.overlay.drop_applied(at.index);
+        if self.feeds_may_grow.swap(false, Ordering::Relaxed) {
+            self.feeds_grown.send_replace(());
+        }
     }
 }
 

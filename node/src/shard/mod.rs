@@ -13,6 +13,7 @@ mod apply;
 mod bloom;
 mod bundles;
 mod draft;
+mod feed;
 mod journal;
 mod keys;
 mod limits;
@@ -35,14 +36,15 @@ mod versions;
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use arc_swap::ArcSwapOption;
 use dnc_consensus::Keyspace;
-use dnc_core::audit::Actor;
+use dnc_core::command::Attribution;
 use dnc_core::ids::{RegistryId, ShardId, VersionId};
 use dnc_core::number::PhoneNumber;
 use parking_lot::Mutex;
+use tokio::sync::watch;
 
 pub use self::answer::{Begun, ExemptHit, Found, Listed, LiveHit};
 pub use self::bloom::Fill;
@@ -121,7 +123,11 @@ pub struct Shard {
     /// What the filter was good for.
     filtered: Filtered,
     /// Who gives the command that is being applied, if it says so. Commands come one at a time.
-    actor: Mutex<Option<Actor>>,
+    attribution: Mutex<Option<Attribution>>,
+    /// Whether a command is being applied that can add to a feed.
+    feeds_may_grow: AtomicBool,
+    /// Told once such a command is applied.
+    feeds_grown: watch::Sender<()>,
 }
 
 /// What became of the numbers that checks asked the bloom filter for.
@@ -149,13 +155,20 @@ impl Shard {
             requests: Mutex::new(Requests::default()),
             barrier: AtomicU64::new(0),
             filtered: Filtered::default(),
-            actor: Mutex::default(),
+            attribution: Mutex::default(),
+            feeds_may_grow: AtomicBool::new(false),
+            feeds_grown: watch::Sender::new(()),
         })
     }
 
     /// Which shard this is a replica of.
     pub fn id(&self) -> ShardId {
         self.id
+    }
+
+    /// Wakes when a feed may have grown.
+    pub fn watch_feeds(&self) -> watch::Receiver<()> {
+        self.feeds_grown.subscribe()
     }
 
     /// Whether a number belongs to this shard.

@@ -2,20 +2,22 @@
 //! leads and has applied what was acknowledged. [`search`] finds suppressions.
 
 use std::ops::ControlFlow;
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use dnc_consensus::Keyspace;
 use dnc_core::codec;
 use dnc_core::counts::Counts;
 use dnc_core::exemption::Exemption;
+use dnc_core::feed::Topic;
 use dnc_core::ids::{RegistryId, TenantId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::query::{ShardAnswer, ShardQuery};
 use dnc_core::suppression::Removal;
 use jiff::civil::Date;
 
-use super::records::Kept;
-use super::{Shard, ShardError, journal, keys, scan, scan_from, search, search_exemptions, tables};
+use super::records::{Kept, read_or_default};
+use super::{Shard, ShardError, feed, journal, keys, scan, scan_from, search, search_exemptions, tables};
 
 /// Bytes of records after which an answer ends.
 pub(super) const MAX_BYTES: usize = 4 << 20;
@@ -26,6 +28,11 @@ pub(super) const MAX_LOOKED: u64 = 20_000;
 // === impl Shard ===
 
 impl Shard {
+    /// Where a feed ends, by what this replica has applied. Blocks.
+    pub fn feed_end(&self, topic: Topic) -> Result<u64, ShardError> {
+        Ok(feed::page(&self.loaded()?.state, topic, None, 0)?.end)
+    }
+
     /// Answers a question, until the deadline. Blocks.
     pub fn query(&self, query: &ShardQuery, deadline: Instant) -> Result<ShardAnswer, ShardError> {
         let loaded = self.loaded()?;
@@ -42,7 +49,10 @@ impl Shard {
                 Ok(tables::blocks(&*self.versions.content(state, (*registry, *version))?, *from))
             }
             ShardQuery::Journal => journal::page(state).map(ShardAnswer::Journal),
-            ShardQuery::LogHead => journal::head(state).map(ShardAnswer::LogHead),
+            ShardQuery::Cell(name) => read_or_default(state, &keys::cell(*name)).map(ShardAnswer::Cell),
+            ShardQuery::Feed { topic, after, .. } => {
+                feed::page(state, *topic, *after, self.barrier.load(Ordering::Acquire)).map(ShardAnswer::Feed)
+            }
         }
     }
 }

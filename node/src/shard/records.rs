@@ -134,6 +134,14 @@ pub fn read<T: Stored>(state: &Keyspace, key: &[u8]) -> Result<Option<T>, ShardE
     Ok(state.get(key)?.map(|bytes| codec::open(&bytes)).transpose()?)
 }
 
+/// The same for a value that release 0.1 did not have, and that is its default until it is written.
+pub fn read_or_default<T: serde::de::DeserializeOwned + Default>(
+    state: &Keyspace,
+    key: &[u8],
+) -> Result<T, ShardError> {
+    Ok(state.get(key)?.map(|bytes| codec::decode(&bytes)).transpose()?.unwrap_or_default())
+}
+
 #[cfg(test)]
 mod tests {
     use dnc_core::codec::codec3;

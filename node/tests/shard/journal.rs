@@ -1,9 +1,10 @@
 //! The journal holds what was changed, once, until it is trimmed.
 
 use dnc_core::audit::Actor;
+use dnc_core::cell::{Cell, CellName};
 use dnc_core::command::{ShardCommand, ShardRefusal, ShardReply};
 use dnc_core::ids::Position;
-use dnc_core::journal::{Event, JournalEntry, LogHead};
+use dnc_core::journal::{Event, JournalEntry};
 use dnc_core::query::{ShardAnswer, ShardQuery};
 
 use crate::common::Lone;
@@ -64,7 +65,7 @@ async fn a_full_journal_takes_opt_outs_and_no_batch_until_it_is_trimmed_at_an_en
 async fn of_two_heads_that_were_made_from_the_same_the_first_counts() {
     let folder = tempfile::tempdir().expect("folder");
     let lone = Lone::start(folder.path()).await;
-    let head = |version, byte| LogHead { version, bytes: vec![byte] };
+    let head = |version, byte| Cell { version, bytes: vec![byte] };
     let overtaken = || ShardReply::Refused(ShardRefusal::Overtaken);
     for (head, reply) in [
         (head(1, 1), ShardReply::Done),
@@ -72,7 +73,7 @@ async fn of_two_heads_that_were_made_from_the_same_the_first_counts() {
         (head(1, 1), ShardReply::Done),
         (head(3, 1), overtaken()),
     ] {
-        assert_eq!(lone.write(ShardCommand::SetLogHead(head)).await, reply);
+        assert_eq!(lone.write(ShardCommand::SetCell(CellName::AuditHead, head)).await, reply);
     }
-    assert_eq!(lone.ask(&ShardQuery::LogHead), ShardAnswer::LogHead(head(1, 1)));
+    assert_eq!(lone.ask(&ShardQuery::Cell(CellName::AuditHead)), ShardAnswer::Cell(head(1, 1)));
 }

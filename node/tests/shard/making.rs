@@ -160,5 +160,8 @@ pub fn view(version: Option<VersionId>) -> View {
 /// The same command, as routers give it while an audit log is open.
 pub fn audited(command: ShardCommand) -> ShardCommand {
     let by = dnc_core::audit::Actor { key: "ops".into(), ..Default::default() };
-    ShardCommand::Audited { by, command: Box::new(command) }
+    ShardCommand::Attributed {
+        by: dnc_core::command::Attribution { actor: by, is_audited: true },
+        command: Box::new(command),
+    }
 }

@@ -209,10 +209,11 @@ impl Model {
             | ShardCommand::Prune { .. }
             | ShardCommand::Barrier { .. }
             | ShardCommand::Restore { .. }
-            | ShardCommand::Audited { .. }
+            | ShardCommand::Attributed { .. }
             | ShardCommand::Record { .. }
             | ShardCommand::Trim { .. }
-            | ShardCommand::SetLogHead(_)
+            | ShardCommand::SetCell(..)
+            | ShardCommand::Publish(_)
             | ShardCommand::Erase { .. } => panic!("not for the model"),
         }
     }

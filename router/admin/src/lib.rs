@@ -1,9 +1,10 @@
 //! For those who run a cluster: its health and what is done about it ([`operate`]), backups ([`backup`]), tenants ([`tenants`]), the API
-//! keys of callers ([`keys`]) and reports ([`report`]).
+//! keys of callers ([`keys`]), reports ([`report`]) and the rollout of the gate ([`rollout`]).
 
 pub mod backup;
 pub mod keys;
 pub mod operate;
 pub mod report;
+pub mod rollout;
 pub mod telemetry;
 pub mod tenants;

@@ -32,9 +32,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_core::access::Principal;
+use dnc_core::audit::Actor;
 use dnc_core::ids::TenantId;
+use dnc_core::number::PhoneNumber;
 use dnc_lists::sync::SyncOptions;
-use dnc_proof::entry::CLUSTER;
+use dnc_proof::entry::{CLUSTER, Kind};
+use dnc_proof::facts::Fact;
+pub use dnc_proof::facts::Outcome;
+use dnc_proof::records::Record;
 use dnc_read::cluster::SharedCluster;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
@@ -103,6 +108,16 @@ impl Audit {
     /// What takes the records of checks.
     pub fn recorder(&self) -> &Recorder {
         &self.recorder
+    }
+
+    /// Records at best effort what somebody did for a tenant, or for the whole cluster, if a log is open.
+    pub fn note(&self, tenant: Option<TenantId>, by: &Actor, number: Option<PhoneNumber>, outcome: &Outcome) {
+        if self.cluster.known().catalog.audit.log.is_some() {
+            let (context, outcome) = (&words::by(by).encode(), &outcome.encode());
+            let number = number.map_or(0, PhoneNumber::to_u64);
+            let record = Record { at_ms: by.at_ms, number, context, outcome, ..Record::default() };
+            self.recorder.others(tenant, Kind::Changes, [record].into_iter().collect());
+        }
     }
 
     /// Whether this router has the archive.

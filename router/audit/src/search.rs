@@ -168,10 +168,7 @@ impl Audit {
     pub(crate) fn note_read(&self, folder: &str, how: &str) {
         let tenant = self.cluster.known().catalog.tenant_named(folder).map(|tenant| tenant.id);
         debug_assert!(tenant.is_some() || folder == CLUSTER);
-        let by = actor::current();
-        let (context, outcome) = (&words::by(&by).encode(), &Outcome::of("audit_read").with("how", how).encode());
-        let record = Record { at_ms: by.at_ms, context, outcome, ..Record::default() };
-        self.recorder.others(tenant, Kind::Changes, [record].into_iter().collect());
+        self.note(tenant, &actor::current(), None, &Outcome::of("audit_read").with("how", how));
     }
 
     /// The blocks of a scope.

@@ -2,12 +2,14 @@
 
 use dnc_core::audit::{Actor, Policy};
 use dnc_core::catalog::{Catalog, Change};
+use dnc_core::gate::Stage;
 use dnc_core::ids::{RegistryId, TenantId, VersionId};
 use dnc_core::journal::Event;
 use dnc_core::registry::{Coverage, Settings, SyncRecord};
 use dnc_core::suppression::{Removal, Scope};
 use dnc_core::tenant::{AreaSet, Holds, Terms};
 use dnc_core::verdict::Verdict;
+use dnc_core::webhook::{Direction, Webhook};
 use dnc_lists::sync::SourceLocation;
 use dnc_proof::entry::{CLUSTER, Gap};
 use dnc_proof::facts::{Context, Evidence, Outcome};
@@ -144,6 +146,10 @@ pub fn change(change: &Change, catalog: &Catalog) -> Outcome {
         Change::CreateTenant { name, terms: now } => terms(of("tenant_created").with("tenant", name), now, catalog),
         Change::UpdateTenant { terms: now, .. } => terms(of("tenant_updated"), now, catalog),
         Change::SetAuditPolicy { policy: now, .. } => policy(of("audit_policy_set"), now),
+        Change::SetRollout { registry, stage, .. } => of_registry("rollout_set", registry)
+            .with("stage", stage.map_or(Stage::ENFORCE.into(), |stage| stage.to_string())),
+        Change::SetWebhook { name, webhook: now, .. } => webhook(of("webhook_set").with("webhook", name), now),
+        Change::RemoveWebhook { name, .. } => of("webhook_removed").with("webhook", name),
         Change::CloseAudit => of("audit_closed"),
         Change::AddRule(rule) => of("rule_added")
             .with("rule_id", rule.id)
@@ -268,6 +274,18 @@ fn terms(outcome: Outcome, terms: &Terms, catalog: &Catalog) -> Outcome {
     };
     let requires = joined(terms.requires.registries.iter().map(named));
     outcome.with("holds", holds).with("requires_federal", terms.requires.federal).with("requires", requires)
+}
+
+/// Its path may hold a secret, so only its host is named.
+fn webhook(outcome: Outcome, webhook: &Webhook) -> Outcome {
+    let outcome = outcome.with("edition", webhook.edition);
+    match &webhook.direction {
+        Direction::Outbound(to) => outcome
+            .with("target", maybe(reqwest::Url::parse(&to.url).ok().map(|url| url.origin().ascii_serialization())))
+            .with("event_types", joined(&to.filter.event_types))
+            .with("paused", maybe(to.paused.as_ref())),
+        Direction::Inbound(from) => outcome.with("provider", from.provider.as_str()).with("scope", &from.scope),
+    }
 }
 
 fn policy(outcome: Outcome, policy: &Policy) -> Outcome {

@@ -30,7 +30,7 @@
 //!
 //! Start at [`Client`]. `attempts` is the policy, `import` sends list files, `suppress` and `exempt` are
 //! opt-outs and exemptions, `catalog` changes registries, tenants and rules, `keys` API keys,
-//! `audit` reads the audit log,
+//! `audit` reads the audit log, `gate` asks the gate, `events` follows events and keeps webhooks,
 //! `cluster` is for its operators: plans have 18 s and 40 s, since the nodes are asked first;
 //! `backup` makes and restores backups, on the first router that takes them;
 //! `versions` activates what was loaded: with 240 s and 300 s, since replicas may have to read a version first, and to ask
@@ -41,7 +41,9 @@ mod audit;
 mod backup;
 mod catalog;
 mod cluster;
+mod events;
 mod exempt;
+mod gate;
 mod import;
 mod keys;
 mod known;
@@ -65,6 +67,8 @@ use uuid::Uuid;
 
 pub use self::attempts::pushback;
 use self::attempts::{Attempts, Failed, Policy, Tried};
+pub use self::events::Events;
+pub use self::gate::{Gate, Stopped};
 
 /// Largest answer that is taken, bytes: a bulk of the most numbers with much evidence.
 const MAX_ANSWER_BYTES: usize = 256 << 20;

@@ -23,6 +23,12 @@ pub const MAX_KEY: usize = 4_096;
 #[derive(Clone, Default)]
 pub struct Secrets(Keyring);
 
+/// Whose key is sealed.
+pub trait Owner {
+    /// Names them, so that nothing else that is ever sealed under the same key opens as theirs.
+    fn associated(self) -> Vec<u8>;
+}
+
 /// Why there is no key to encrypt with.
 #[derive(Debug, thiserror::Error)]
 pub enum BadKey {
@@ -75,32 +81,32 @@ impl Secrets {
         !self.0.is_empty()
     }
 
-    /// Encrypts a provider's key for a registry.
-    pub fn seal(&self, registry: RegistryId, key: &str) -> Result<SealedKey, SecretError> {
+    /// Encrypts a key for its owner.
+    pub fn seal(&self, owner: impl Owner, key: &str) -> Result<SealedKey, SecretError> {
         if !self.are_there() {
             return Err(SecretError::None);
         }
         if key.is_empty() || key.len() > MAX_KEY {
             return Err(SecretError::Length);
         }
-        let sealed = self.0.seal(&associated(registry), key.as_bytes()).ok_or(SecretError::Length)?;
+        let sealed = self.0.seal(&owner.associated(), key.as_bytes()).ok_or(SecretError::Length)?;
         Ok(SealedKey { nonce: sealed.nonce, ciphertext: sealed.ciphertext })
     }
 
     /// The same key, sealed with the newest secret key. One that does not open here stays as it is.
     pub fn renew(&self, registry: RegistryId, sealed: SealedKey) -> SealedKey {
-        if self.0.is_newest(&associated(registry), sealed.nonce, &sealed.ciphertext) {
+        if self.0.is_newest(&registry.associated(), sealed.nonce, &sealed.ciphertext) {
             return sealed;
         }
         self.open(registry, &sealed).and_then(|key| self.seal(registry, &key)).unwrap_or(sealed)
     }
 
-    /// Decrypts a registry's key.
-    pub fn open(&self, registry: RegistryId, sealed: &SealedKey) -> Result<String, SecretError> {
+    /// Decrypts an owner's key.
+    pub fn open(&self, owner: impl Owner, sealed: &SealedKey) -> Result<String, SecretError> {
         if !self.are_there() {
             return Err(SecretError::None);
         }
-        let opened = self.0.open(&associated(registry), sealed.nonce, &sealed.ciphertext).ok_or(SecretError::Sealed)?;
+        let opened = self.0.open(&owner.associated(), sealed.nonce, &sealed.ciphertext).ok_or(SecretError::Sealed)?;
         std::str::from_utf8(&opened).map(str::to_owned).map_err(|_| SecretError::Sealed)
     }
 }
@@ -112,11 +118,12 @@ impl fmt::Debug for Secrets {
     }
 }
 
-/// Names what is sealed, so that nothing else that is ever sealed under the same key opens as it.
-fn associated(registry: RegistryId) -> [u8; 20] {
-    let mut data = *b"dnc/registry-key\0\0\0\0";
-    data[16..].copy_from_slice(&registry.0.to_be_bytes());
-    data
+// === impl Owner ===
+
+impl Owner for RegistryId {
+    fn associated(self) -> Vec<u8> {
+        [b"dnc/registry-key".as_slice(), &self.0.to_be_bytes()].concat()
+    }
 }
 
 #[cfg(test)]

@@ -8,7 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_core::catalog::{Catalog, Change, Decision, Refusal};
-use dnc_core::command::{ShardCommand, ShardReply};
+use dnc_core::command::{Attribution, ShardCommand, ShardReply};
+use dnc_core::feed;
 use dnc_core::ids::{RegistryId, ShardId, VersionId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::query::{ShardAnswer, ShardQuery};
@@ -119,9 +120,11 @@ impl Cluster for ShardClient {
     }
 
     async fn write(&self, shard: ShardId, command: &ShardCommand, deadline: Instant) -> Result<ShardReply, WriteError> {
-        if command.is_recorded() && self.known().catalog.audit.log.is_some() {
-            let audited = ShardCommand::Audited { by: actor::current(), command: Box::new(command.clone()) };
-            return ShardClient::write(self, shard, &audited, deadline).await;
+        let known = self.known();
+        if command.is_recorded() && known.catalog.level >= feed::LEVEL {
+            let by = Attribution { actor: actor::current(), is_audited: known.catalog.audit.log.is_some() };
+            let attributed = ShardCommand::Attributed { by, command: Box::new(command.clone()) };
+            return ShardClient::write(self, shard, &attributed, deadline).await;
         }
         ShardClient::write(self, shard, command, deadline).await
     }

@@ -73,8 +73,10 @@ impl Failure for ChangeError {
 fn kind_of(why: &Refusal) -> Kind {
     match why {
         Refusal::NotFounded => Kind::Unavailable,
-        Refusal::UnknownKey => Kind::NotFound,
-        Refusal::NameTaken | Refusal::TenantNameTaken | Refusal::RuleIdTaken => Kind::Exists,
+        Refusal::UnknownKey | Refusal::UnknownWebhook => Kind::NotFound,
+        Refusal::NameTaken | Refusal::TenantNameTaken | Refusal::RuleIdTaken | Refusal::WebhookNameTaken => {
+            Kind::Exists
+        }
         Refusal::BadName(_) | Refusal::BadRule => Kind::Invalid,
         Refusal::UnknownRegistry
         | Refusal::UnknownVersion

@@ -7,6 +7,7 @@
 
 pub mod actor;
 pub mod answer;
+pub mod cells;
 pub mod clock;
 pub mod cluster;
 pub mod counting;

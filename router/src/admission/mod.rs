@@ -29,6 +29,8 @@ use crate::options::Options;
 
 /// Calls that are always taken in.
 const PROBES: &str = "/grpc.health.v1.Health/";
+/// Subscribers stay for days, and have a bound of their own.
+const SUBSCRIBE: &str = "/dnc.v1.EventService/Subscribe";
 
 /// What may be taken in at once. Clones share it.
 #[derive(Clone)]
@@ -185,7 +187,7 @@ where
     }
 
     fn call(&mut self, request: Request<R>) -> Self::Future {
-        let place = match request.uri().path().starts_with(PROBES) {
+        let place = match request.uri().path().starts_with(PROBES) || request.uri().path() == SUBSCRIBE {
             true => Ok(None),
             false => self.admission.request(named(request.headers())).map(Some),
         };

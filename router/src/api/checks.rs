@@ -8,6 +8,7 @@ use dnc_core::audit::Recording;
 use dnc_core::counts::Counts;
 use dnc_core::number::{NumberError, PhoneNumber};
 use dnc_core::verdict::{Cause, Judgement, Verdict};
+use dnc_events::Taps;
 use dnc_read::answer::Answer;
 use dnc_read::clock;
 use dnc_read::cluster::SharedCluster;
@@ -30,6 +31,7 @@ pub struct Checks {
     deadline: Duration,
     counting: CheckCounters,
     recorder: Option<Recorder>,
+    taps: Taps,
 }
 
 /// Who asks, and how long they wait.
@@ -90,7 +92,7 @@ struct Count<'a> {
 impl Checks {
     /// Judges by this cluster.
     pub fn new(cluster: SharedCluster, deadline: Duration) -> Self {
-        Self { cluster, deadline, counting: CheckCounters::default(), recorder: None }
+        Self { cluster, deadline, counting: CheckCounters::default(), recorder: None, taps: Taps::default() }
     }
 
     /// Counts what is judged for the reports.
@@ -101,6 +103,11 @@ impl Checks {
     /// Records what is judged in the audit log.
     pub fn recorded_by(self, recorder: Recorder) -> Self {
         Self { recorder: Some(recorder), ..self }
+    }
+
+    /// Tells subscribers what is judged.
+    pub fn told_to(self, taps: Taps) -> Self {
+        Self { taps, ..self }
     }
 
     /// Time for a check where the caller does not ask for less.
@@ -241,6 +248,21 @@ impl Checks {
             if let Some(instead) = recording::record(recorder, how, record, deadline).await {
                 checked.judgements = instead;
             }
+        }
+        if self.taps.any() {
+            let judgements = &checked.judgements;
+            let call_id = |at: usize| asked.get(at).map_or(caller.call_id.as_str(), |asked| asked.call_id);
+            let all =
+                (0..numbers.len()).filter_map(|at| Some((numbers[at], judgements.get(at)?.judgement(), call_id(at))));
+            let over = all.filter(|(_, judged, _)| Requests::Each { is_last: soon.is_none() }.are_over(judged.verdict));
+            let count = if soon.is_none() { numbers.len() } else { over.clone().count() };
+            self.taps.tell(
+                caller.asker.tenant,
+                count,
+                over,
+                checked_at.as_millisecond().unsigned_abs(),
+                &known.catalog,
+            );
         }
         (checked, checked_at, span)
     }

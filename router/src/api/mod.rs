@@ -8,8 +8,10 @@
 pub mod catalog;
 pub mod checks;
 mod compliance;
+mod gate;
 pub mod grpc;
 mod recording;
 pub mod rest;
 pub mod state;
+mod subscriber;
 pub mod syncs;

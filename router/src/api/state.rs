@@ -6,9 +6,12 @@ use dnc_admin::backup::Backups;
 use dnc_admin::keys::ApiKeys;
 use dnc_admin::operate::Operators;
 use dnc_admin::report::Reports;
+use dnc_admin::rollout::Rollouts;
 use dnc_admin::tenants::Tenants;
 use dnc_audit::Audit;
 use dnc_core::access::ApiKey;
+use dnc_events::webhooks::Webhooks;
+use dnc_events::{Events, Violations};
 use dnc_lists::import::Imports;
 use dnc_lists::registries::Registries;
 use dnc_lists::secrets::Secrets;
@@ -55,6 +58,14 @@ pub struct State {
     pub backups: Backups,
     /// The audit log.
     pub audit: Audit,
+    /// Events for subscribers.
+    pub events: Events,
+    /// Takes what the gate finds.
+    pub violations: Violations,
+    /// Webhooks.
+    pub webhooks: Webhooks,
+    /// Rollouts of the gate.
+    pub rollouts: Rollouts,
     /// Counts for the reports.
     pub counting: CheckCounters,
     /// Who calls.
@@ -81,12 +92,22 @@ impl State {
         let syncs = Syncs::new(cluster.clone(), imports.clone(), Arc::clone(&lists), secrets.clone(), ended);
         let audit = Audit::new(cluster.clone(), &options.audit, stop.clone());
         let checks = Checks::new(cluster.clone(), options.deadline());
+        let events = Events::new(cluster.clone(), &options.events, stop.clone());
+        let reports = Reports::new(cluster.clone(), counting.clone(), options.write_deadline());
+        let suppressions = Suppressions::new(cluster.clone(), options.write_deadline()).counted_by(counting.clone());
         Self {
-            checks: checks.counted_by(counting.clone()).recorded_by(audit.recorder().clone()),
+            checks: checks
+                .counted_by(counting.clone())
+                .recorded_by(audit.recorder().clone())
+                .told_to(events.taps().clone()),
             audit,
-            reports: Reports::new(cluster.clone(), counting.clone(), options.write_deadline()),
+            webhooks: Webhooks::new(events.clone(), suppressions.clone()),
+            events,
+            violations: Violations::new(cluster.clone()),
+            rollouts: Rollouts::new(cluster.clone(), reports.clone()),
+            reports,
             admission: Admission::new(&options, cluster.clone()),
-            suppressions: Suppressions::new(cluster.clone(), options.write_deadline()).counted_by(counting.clone()),
+            suppressions,
             registries: Registries::new(cluster.clone(), secrets),
             tenants: Tenants::new(cluster.clone()),
             keys: ApiKeys::new(cluster.clone()),
@@ -104,11 +125,11 @@ impl State {
         }
     }
 
-    /// The same rooms, with what seals and opens keys of providers.
+    /// The same rooms, with what seals and opens keys of providers and secrets of webhooks.
     pub fn with_secrets(self, secrets: Secrets) -> Self {
         let registries = Registries::new(self.cluster.clone(), secrets.clone());
-        let syncs = self.syncs.clone().with_secrets(secrets);
-        Self { registries, syncs, ..self }
+        let syncs = self.syncs.clone().with_secrets(secrets.clone());
+        Self { registries, syncs, webhooks: self.webhooks.clone().with_secrets(secrets), ..self }
     }
 
     /// The same rooms, with the archive of the audit log if the settings name one.

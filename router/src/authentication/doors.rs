@@ -30,6 +30,18 @@ const DOORS: &[(Door, &[&str])] = &[
             "GET /readyz",
             "GET /api/v1/openapi.json",
             "GET /api/v1/docs",
+            // Each request is signed with the secret of its webhook.
+            "POST /api/v1/dnc/inbound/{tenant}/{name}",
+        ],
+    ),
+    (
+        tenant(Permission::Stream),
+        &[
+            "/dnc.v1.EventService/Subscribe",
+            "/dnc.v1.EventService/GetEventsInfo",
+            "GET /ws/dnc",
+            "GET /api/v1/dnc/events",
+            "GET /api/v1/dnc/events/info",
         ],
     ),
     (
@@ -43,6 +55,8 @@ const DOORS: &[(Door, &[&str])] = &[
             // Whoever calls people enters that one of them does not want it: this can only make calls fewer.
             "/dnc.v1.SuppressionService/AddSuppression",
             "/dnc.v1.AuditService/ReportCalls",
+            "/dnc.v1.GateService/Gate",
+            "GET /api/v1/dnc/gate/{phone}",
             "POST /api/v1/dnc/calls",
             "GET /api/v1/dnc/check/{phone}",
             "POST /api/v1/dnc/check",
@@ -60,6 +74,8 @@ const DOORS: &[(Door, &[&str])] = &[
             "/dnc.v1.RuleService/ListRules",
             "/dnc.v1.AuditService/GetAuditStatus",
             "GET /api/v1/dnc/audit",
+            "/dnc.v1.GateService/GetRollout",
+            "GET /api/v1/dnc/rollout",
             "GET /api/v1/dnc/stats",
             "GET /api/v1/dnc/suppression/rules",
             "GET /api/v1/dnc/suppression/rules/{id}",
@@ -84,6 +100,14 @@ const DOORS: &[(Door, &[&str])] = &[
             "/dnc.v1.AuditService/SetAuditPolicy",
             "POST /api/v1/dnc/audit/erase",
             "PATCH /api/v1/dnc/audit/policy",
+            "/dnc.v1.GateService/SetRollout",
+            "PUT /api/v1/dnc/rollout/{name}",
+            "/dnc.v1.WebhookService/CreateWebhook",
+            "/dnc.v1.WebhookService/UpdateWebhook",
+            "/dnc.v1.WebhookService/DeleteWebhook",
+            "POST /api/v1/dnc/webhooks",
+            "PATCH /api/v1/dnc/webhooks/{name}",
+            "DELETE /api/v1/dnc/webhooks/{name}",
             "DELETE /api/v1/dnc/suppression/{phone}",
             "DELETE /api/v1/dnc/internal/{phone}",
             "POST /api/v1/dnc/suppression/{phone}/verify",
@@ -113,6 +137,8 @@ const DOORS: &[(Door, &[&str])] = &[
             "GET /api/v1/dnc/audit/records",
             "GET /api/v1/dnc/audit/records/{id}/proof",
             "GET /api/v1/dnc/audit/export",
+            "/dnc.v1.WebhookService/ListWebhooks",
+            "GET /api/v1/dnc/webhooks",
             "GET /api/v1/dnc/reports/compliance",
             "GET /api/v1/dnc/suppression",
             "GET /api/v1/dnc/suppression/export",
@@ -276,7 +302,9 @@ pub fn methods(route: &str) -> String {
 
 /// Whether what is asked here is answered by shards in any case, which know of every catalog that somebody was told of.
 pub fn asks_shards(path: &str) -> bool {
-    path.starts_with("/dnc.v1.CheckService/") || path.starts_with("/api/v1/dnc/check")
+    ["/dnc.v1.CheckService/", "/api/v1/dnc/check", "/dnc.v1.GateService/Gate", "/api/v1/dnc/gate/"]
+        .iter()
+        .any(|start| path.starts_with(start))
 }
 
 /// Whether limits count a call here as a check. A lookup does: it takes from what a provider allows all tenants together.

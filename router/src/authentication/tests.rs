@@ -164,11 +164,18 @@ async fn by_grpc(mut channel: Channel, path: &str, caller: &Caller) -> Outcome {
 }
 
 async fn by_rest(app: Router, method: &str, route: &str, caller: &Caller) -> Outcome {
-    let path = route.replace("{phone}", "2015550100").replace("{version}", "1").replace("{state}", "tx");
+    let path = route
+        .replace("{phone}", "2015550100")
+        .replace("{version}", "1")
+        .replace("{state}", "tx")
+        .replace("{tenant}", "acme");
     let request = request(method, &path.replace("{id}", "9").replace("{name}", "nobody"), caller);
     let answer = app.oneshot(request.body(Body::empty()).expect("a request"));
     let Ok(answer) = tokio::time::timeout(LET_IN, answer).await else { return Outcome::LetIn };
-    match answer.expect("infallible").status() {
+    let answer = answer.expect("infallible");
+    match answer.status() {
+        // The gate has judged a number, or a webhook a signature.
+        _ if answer.headers().contains_key("dnc-verdict") || route.contains("/inbound/") => Outcome::LetIn,
         StatusCode::UNAUTHORIZED => Outcome::WhoIsIt,
         StatusCode::FORBIDDEN => Outcome::MayNot,
         _ => Outcome::LetIn,

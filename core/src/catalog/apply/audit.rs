@@ -13,8 +13,10 @@ impl Catalog {
         if self.audit.log.is_none() || !change.is_recorded() {
             return self.apply_bare(change);
         }
-        // Neither a stolen key nor the cluster's own repairs wait for an archive.
-        let can_wait = by.is_some() && !matches!(change, Change::RevokeKey { .. } | Change::CloseAudit);
+        // Neither a stolen key nor the cluster's own repairs wait for an archive, and no call passes for it.
+        let is_urgent =
+            matches!(change, Change::RevokeKey { .. } | Change::CloseAudit | Change::SetRollout { stage: None, .. });
+        let can_wait = by.is_some() && !is_urgent;
         if can_wait && self.audit.waiting.len() >= MAX_WAITING {
             return Decision::Refused(Refusal::ArchiveBehind);
         }
@@ -36,7 +38,11 @@ impl Catalog {
             | Change::RetireRegistry { registry }
             | Change::Activate { registry, .. }
             | Change::EndSync { registry, .. } => owner(registry),
-            Change::UpdateTenant { tenant, .. } | Change::SetAuditPolicy { tenant, .. } => Some(*tenant),
+            Change::UpdateTenant { tenant, .. }
+            | Change::SetAuditPolicy { tenant, .. }
+            | Change::SetRollout { tenant, .. }
+            | Change::SetWebhook { tenant, .. }
+            | Change::RemoveWebhook { tenant, .. } => Some(*tenant),
             Change::AddRule(rule) => rule.tenant,
             Change::RemoveRule { rule } => self.rules.get(rule)?.tenant,
             Change::CreateKey(key) | Change::RotateKey { successor: key, .. } => key.tenant,

@@ -2,6 +2,7 @@
 
 mod audit;
 mod cluster;
+mod events;
 mod feature_level;
 mod keys;
 mod moves;
@@ -99,6 +100,9 @@ impl Catalog {
             Change::CloseAudit => self.close_audit(),
             Change::Archived { through } => self.forget_archived(through),
             Change::SetAuditPolicy { tenant, edition, policy } => self.set_audit_policy(tenant, edition, policy),
+            Change::SetRollout { tenant, registry, stage } => self.set_rollout(tenant, registry, stage),
+            Change::SetWebhook { tenant, name, webhook } => self.set_webhook(tenant, name, *webhook),
+            Change::RemoveWebhook { tenant, name } => self.remove_webhook(tenant, &name),
         };
         debug_assert!(self.revision == before || self.revision == before + 1);
         decision.unwrap_or_else(Decision::Refused)

@@ -1,6 +1,7 @@
 //! Syncs: claimed by one router at a time, ended, scheduled.
 
 use crate::catalog::{Catalog, Decision, Refusal};
+use crate::feed;
 use crate::ids::RegistryId;
 use crate::registry::{Claim, Registry, SyncRecord};
 use crate::suppression::MAX_TEXT;
@@ -34,6 +35,7 @@ impl Catalog {
         record: SyncRecord,
         next_ms: Option<u64>,
     ) -> Result<Decision, Refusal> {
+        let revision = (self.level >= feed::LEVEL).then_some(self.revision + 1);
         let registry = self.registries.get_mut(&registry).ok_or(Refusal::UnknownRegistry)?;
         if registry.sync.history.iter().any(|known| known.sync == record.sync) {
             return self.done();
@@ -45,6 +47,10 @@ impl Catalog {
             registry.sync.next_ms = next_ms;
         }
         registry.sync.remember(record);
+        registry.sync.revisions.extend(revision);
+        if registry.sync.revisions.len() > registry.sync.history.len() {
+            registry.sync.revisions.pop_front();
+        }
         self.bump();
         self.done()
     }

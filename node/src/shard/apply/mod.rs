@@ -4,7 +4,6 @@
 //! A command that asks for what cannot be is refused, and then it changes nothing. An error is for
 //! what must not be, damage or a bug, and stops the replica.
 
-mod audit;
 mod bulk;
 mod claims;
 mod counters;
@@ -14,8 +13,11 @@ mod exemptions_many;
 mod opt_outs;
 mod prune;
 mod restore;
+mod routers;
 mod suppressions;
 mod sweep;
+
+use std::sync::atomic::Ordering;
 
 use dnc_consensus::{MachineError, Transition};
 use dnc_core::command::{MAX_RUN_BYTES, ShardCommand, ShardRefusal, ShardReply};
@@ -61,7 +63,8 @@ impl Shard {
         tx: &mut Transition<'_>,
     ) -> Result<ShardReply, MachineError> {
         let (by, command) = command.bare();
-        *self.actor.lock() = by;
+        self.feeds_may_grow.fetch_or(by.is_some() || matches!(command, ShardCommand::Publish(_)), Ordering::Relaxed);
+        *self.attribution.lock() = by;
         match self.try_to_execute(command, rules, tx) {
             Ok(reply) => Ok(reply),
             Err(Stop::Refused(why)) => Ok(ShardReply::Refused(why)),
@@ -109,10 +112,11 @@ impl Shard {
             ShardCommand::Unclaim { request } => self.unclaim(request, tx),
             ShardCommand::Restore { records } => heavily(|| self.restore(records, rules, tx)),
             ShardCommand::Erase { number, tenant, dry_run } => self.erase(number, tenant, dry_run, tx),
-            ShardCommand::Audited { .. } => unreachable!("the command is bare"),
-            ShardCommand::Record { batch, room } => audit::record(batch, room, tx),
-            ShardCommand::Trim { through } => audit::trim(through, tx),
-            ShardCommand::SetLogHead(head) => audit::set_head(&head, tx),
+            ShardCommand::Attributed { .. } => unreachable!("the command is bare"),
+            ShardCommand::Record { batch, room } => routers::record(batch, room, tx),
+            ShardCommand::Trim { through } => routers::trim(through, tx),
+            ShardCommand::SetCell(name, cell) => routers::set_cell(name, &cell, tx),
+            ShardCommand::Publish(entry) => routers::publish(&entry, self.shards, tx),
         }
     }
 
@@ -122,7 +126,7 @@ impl Shard {
 
     /// Begins the changes of a command to suppressions and exemptions.
     fn draft<'d, 't>(&self, tx: &'d mut Transition<'t>) -> Draft<'d, 't> {
-        Draft::new(tx, self.actor.lock().clone())
+        Draft::new(tx, self.attribution.lock().clone(), self.shards)
     }
 
     /// Makes the changes of a command to suppressions and exemptions visible.

@@ -28,7 +28,9 @@
 //! | `r` | newest barrier revision |
 //! | `j` log index, term | an entry of the journal |
 //! | `J` | where the journal begins, and its bytes |
-//! | `L` | the head of the audit log |
+//! | `L` name | a cell |
+//! | `p` topic, events up to its last | an entry of a feed |
+//! | `P` topic | how far a feed reaches |
 //! | `y` | the first exemption of which it is not known whether an opt-out ended it; empty if there is none |
 //! | `n` | empty: the keys behind it, where release 0.1 kept a copy of `e` and `g` for checks, are deleted |
 //!
@@ -39,6 +41,8 @@
 mod bulk;
 mod bytes;
 
+use dnc_core::cell::CellName;
+use dnc_core::feed::Topic;
 use dnc_core::ids::{Position, RegistryId, RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::record::Table;
@@ -95,8 +99,9 @@ pub const SETTLED: u8 = b'y';
 pub const JOURNAL: u8 = b'j';
 /// How far it reaches.
 pub const JOURNAL_EXTENT: u8 = b'J';
-/// The head of the audit log.
-pub const LOG_HEAD: u8 = b'L';
+const CELL: u8 = b'L';
+const FEED: u8 = b'p';
+const FEED_EXTENT: u8 = b'P';
 
 const SUPPRESSED: u8 = b's';
 const EXEMPTED: u8 = b'x';
@@ -343,6 +348,37 @@ pub fn journal(at: Position) -> Vec<u8> {
 pub fn parse_journal(key: &[u8]) -> Result<Position, ShardError> {
     let mut parts = Reader::new(key, 1);
     Ok(Position { index: parts.u64()?, term: parts.u64()? })
+}
+
+/// A cell.
+pub fn cell(name: CellName) -> [u8; 2] {
+    match name {
+        CellName::AuditHead => [CELL, b'a'],
+        CellName::Deliveries => [CELL, b'd'],
+    }
+}
+
+/// What all entries of a feed begin with.
+pub fn feed(topic: Topic) -> [u8; 2] {
+    match topic {
+        Topic::OptOuts => [FEED, b'o'],
+        Topic::Violations => [FEED, b'v'],
+    }
+}
+
+/// How far a feed reaches.
+pub fn feed_extent(topic: Topic) -> [u8; 2] {
+    [FEED_EXTENT, feed(topic)[1]]
+}
+
+/// The entry of a feed that ends at this place.
+pub fn feed_entry(topic: Topic, end: u64) -> Vec<u8> {
+    Key(feed(topic).into()).u64(end).0
+}
+
+/// The place of such a key.
+pub fn parse_feed_entry(key: &[u8]) -> Result<u64, ShardError> {
+    Reader::new(key, 2).u64()
 }
 
 #[cfg(test)]

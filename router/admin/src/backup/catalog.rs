@@ -63,7 +63,7 @@ fn alone(registry: &Registry) -> Registry {
     registry.given_up = registry.once_covered();
     registry.versions.retain(|id, _| Some(*id) == registry.active);
     registry.versions.values_mut().for_each(|version| version.ancestry.clear());
-    let sync = SyncState { claim: None, ..std::mem::take(&mut registry.sync) };
+    let sync = SyncState { claim: None, revisions: Default::default(), ..std::mem::take(&mut registry.sync) };
     Registry { previous: None, summoned: None, sync, ..registry }
 }
 

@@ -126,7 +126,7 @@ impl Reports {
     }
 
     /// What was counted in a period, by day.
-    async fn counts(
+    pub(crate) async fn counts(
         &self,
         whose: ReportScope,
         period: Period,
@@ -184,7 +184,7 @@ impl Reports {
         Box::pin(futures::stream::iter(shards).map(ask).buffer_unordered(SHARDS_AT_ONCE))
     }
 
-    fn deadline(&self) -> Instant {
+    pub(crate) fn deadline(&self) -> Instant {
         Instant::now() + self.limit
     }
 }

@@ -24,6 +24,7 @@ fn reports(fake: &Fake) -> Reports {
 
 fn counted() -> Counts {
     Counts {
+        gate: BTreeMap::new(),
         checks: 10,
         clear: 5,
         listed: 3,

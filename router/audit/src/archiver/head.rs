@@ -5,15 +5,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use dnc_core::codec;
-use dnc_core::command::{ShardCommand, ShardRefusal, ShardReply};
+use dnc_core::cell::CellName;
 use dnc_core::ids::{Position, ShardId};
-use dnc_core::journal::{HEAD_SHARD, LogHead};
-use dnc_core::query::{ShardAnswer, ShardQuery};
 use dnc_proof::merkle::Tree;
+use dnc_read::cells;
 use dnc_read::cluster::SharedCluster;
 use serde::{Deserialize, Serialize};
-use tokio::time::Instant;
 
 use super::runs::Runs;
 use crate::Error;
@@ -54,23 +51,16 @@ pub struct Head {
 impl Head {
     /// The head as it is now.
     pub async fn read(cluster: &SharedCluster) -> Result<Head, Error> {
-        let unreadable = || Error::Unreadable("the head of the audit log");
-        match cluster.query(HEAD_SHARD, &ShardQuery::LogHead, Instant::now() + ASK).await? {
-            ShardAnswer::LogHead(LogHead { version: 0, .. }) => Ok(Head::default()),
-            ShardAnswer::LogHead(LogHead { version, bytes }) => {
-                Ok(Head { version, ..codec::decode(&bytes).map_err(|_| unreadable())? })
-            }
-            _ => Err(unreadable()),
-        }
+        let (version, head) = cells::read(cluster, CellName::AuditHead).await?;
+        Ok(Head { version, ..head })
     }
 
     /// Puts it in the place of the one that it was made from. If it is [`Error::Overtaken`], an earlier attempt may have done so.
     pub async fn write(&self, cluster: &SharedCluster) -> Result<(), Error> {
-        let command = ShardCommand::SetLogHead(LogHead { version: self.version + 1, bytes: codec::encode(self) });
-        match cluster.write(HEAD_SHARD, &command, Instant::now() + 2 * ASK).await? {
-            ShardReply::Done => Ok(()),
-            ShardReply::Refused(ShardRefusal::Overtaken) => Err(Error::Overtaken),
-            _ => Err(Error::Unreadable("the reply to a head of the audit log")),
+        if cells::replace(cluster, CellName::AuditHead, self.version, self).await? {
+            Ok(())
+        } else {
+            Err(Error::Overtaken)
         }
     }
 }

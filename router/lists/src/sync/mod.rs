@@ -50,6 +50,7 @@ pub use self::pace::RateLimit;
 use self::seen::FetchedFiles;
 pub use self::source::{
     Location as SourceLocation, NOT_ALLOWED, SourceError, bucket, client, lockable_bucket, object_storage_cause,
+    reason as http_cause,
 };
 use self::work::{SyncResult, SyncRun};
 use crate::import::Imports;

@@ -43,7 +43,7 @@ use dnc_read::counting::CheckCounters;
 
 pub use self::batch::Outcome;
 pub use self::bulk::{BulkAnswer, BulkItem};
-pub use self::entry::{ends, number, request_id, shown, shown_removal, shown_time, time};
+pub use self::entry::{ends, number, request_id, scope, shown, shown_removal, shown_scope, shown_time, time};
 pub use self::error::{Error, Fault};
 pub use self::import::MAX_PIECE;
 pub use self::records::Records;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use dnc_core::codec;
+use dnc_core::feed::FeedPage;
 use dnc_core::ids::{NodeId, ShardId};
 use dnc_core::query::{ShardAnswer, ShardQuery};
 use dnc_proto::internal as wire;
@@ -65,7 +66,15 @@ impl ShardClient {
             match self.ask_leader(node, shard, &encoded, deadline).await {
                 Attempt::Answered(answer) => {
                     self.inner.nodes.note_leader(shard, node);
-                    return codec::decode(&answer).map_err(|_| QueryError::BadAnswer(shard));
+                    let answer = codec::decode(&answer).map_err(|_| QueryError::BadAnswer(shard))?;
+                    // As with checks: no router that is cut off from the meta group hands events to a key that was revoked before them.
+                    if let ShardAnswer::Feed(FeedPage { barrier, .. }) = answer {
+                        self.catch_up(barrier, Some(node), deadline).await;
+                        if self.known().catalog.revision < barrier {
+                            return Err(QueryError::NoAnswer(shard));
+                        }
+                    }
+                    return Ok(answer);
                 }
                 Attempt::NotLeader(leader) if leader != 0 && leader != node => {
                     self.inner.nodes.note_leader(shard, leader);

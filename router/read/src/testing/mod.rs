@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use dnc_core::catalog::{Catalog, Change, Decision};
 use dnc_core::command::{ShardCommand, ShardReply};
+use dnc_core::feed::{FeedEntry, Topic};
 use dnc_core::ids::{NodeId, RegistryId, ShardId, VersionId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::query::{ShardAnswer, ShardQuery};
@@ -63,6 +64,18 @@ impl Fake {
         self.clone().into()
     }
 
+    /// Adds to the feed of a shard's opt-outs.
+    pub fn publish(&self, shard: ShardId, entry: FeedEntry) {
+        self.state.lock().shards.publish(shard, Topic::OptOuts, entry);
+    }
+
+    /// That feed keeps nothing of what it has now.
+    pub fn trim_feed(&self, shard: ShardId) {
+        let mut state = self.state.lock();
+        let feed = state.shards.feed(shard, Topic::OptOuts);
+        feed.begin = feed.end;
+    }
+
     /// The catalog as it is now.
     pub fn known(&self) -> Arc<Known> {
         self.cache.get()
@@ -99,6 +112,9 @@ impl Cluster for Fake {
     }
 
     async fn query(&self, shard: ShardId, query: &ShardQuery, _deadline: Instant) -> Result<ShardAnswer, QueryError> {
+        if matches!(query, ShardQuery::Feed { wait_ms: 1.., .. }) {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
         let mut state = self.state.lock();
         state.seen.queries += 1;
         if state.faults.no_query(state.seen.queries) {

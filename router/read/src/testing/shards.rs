@@ -3,10 +3,12 @@
 use std::collections::{BTreeMap, HashMap};
 
 use dnc_core::block::{Block, BlockBuilder, BlockId};
+use dnc_core::cell::{Cell, CellName};
 use dnc_core::command::{Changed, Edit, Run, Seal, ShardCommand, ShardRefusal, ShardReply};
 use dnc_core::counts::Counts;
+use dnc_core::feed::{FeedEntry, FeedPage, Topic};
 use dnc_core::ids::{Position, RequestId, ShardId, TenantId, VersionId};
-use dnc_core::journal::{JournalEntry, JournalPage, LogHead};
+use dnc_core::journal::{JournalEntry, JournalPage};
 use dnc_core::query::{ShardAnswer, ShardQuery};
 use jiff::civil::Date;
 
@@ -28,7 +30,9 @@ pub struct Shards {
     /// Batches of routers, and how many were ever taken.
     journals: HashMap<ShardId, Vec<(Position, JournalEntry)>>,
     batches: u64,
-    log_head: LogHead,
+    cells: HashMap<CellName, Cell>,
+    /// Each whole, as one page.
+    feeds: Vec<((ShardId, Topic), FeedPage)>,
 }
 
 // === impl Shards ===
@@ -80,11 +84,15 @@ impl Shards {
                 self.journals.entry(shard).or_default().retain(|(at, _)| at > through);
                 ShardReply::Done
             }
-            ShardCommand::SetLogHead(head) if head.follows(&self.log_head) => {
-                self.log_head = head.clone();
+            ShardCommand::SetCell(name, cell) if cell.follows(self.cells.entry(*name).or_default()) => {
+                self.cells.insert(*name, cell.clone());
                 ShardReply::Done
             }
-            ShardCommand::SetLogHead(_) => ShardReply::Refused(ShardRefusal::Overtaken),
+            ShardCommand::SetCell(..) => ShardReply::Refused(ShardRefusal::Overtaken),
+            ShardCommand::Publish(entry) => {
+                self.publish(shard, Topic::Violations, entry.clone());
+                ShardReply::Done
+            }
             other => panic!("no shard of this cluster knows {other:?}"),
         }
     }
@@ -104,9 +112,31 @@ impl Shards {
                 let entries = self.journals.get(&shard).cloned().unwrap_or_default();
                 Some(ShardAnswer::Journal(JournalPage { entries, more: false }))
             }
-            ShardQuery::LogHead => Some(ShardAnswer::LogHead(self.log_head.clone())),
+            ShardQuery::Cell(name) => Some(ShardAnswer::Cell(self.cells.get(name).cloned().unwrap_or_default())),
+            ShardQuery::Feed { topic, after, .. } => {
+                let feed = self.feeds.iter().find(|(of, _)| *of == (shard, *topic));
+                let mut page = feed.map(|(_, page)| page.clone()).unwrap_or_default();
+                page.entries.retain(|(end, _)| after.is_some_and(|after| *end > after.max(page.begin)));
+                Some(ShardAnswer::Feed(page))
+            }
             other => self.live.answer(shard, other),
         }
+    }
+
+    /// A feed.
+    pub fn feed(&mut self, shard: ShardId, topic: Topic) -> &mut FeedPage {
+        let at = self.feeds.iter().position(|(of, _)| *of == (shard, topic)).unwrap_or_else(|| {
+            self.feeds.push(((shard, topic), FeedPage::default()));
+            self.feeds.len() - 1
+        });
+        &mut self.feeds[at].1
+    }
+
+    /// Adds to one.
+    pub fn publish(&mut self, shard: ShardId, topic: Topic, entry: FeedEntry) {
+        let feed = self.feed(shard, topic);
+        feed.end += entry.events();
+        feed.entries.push((feed.end, entry));
     }
 
     fn stage(&mut self, shard: ShardId, version: VersionId, ancestry: &[VersionId], run: &Run) -> ShardReply {

@@ -9,10 +9,9 @@ use dnc_read::failure::Invalid;
 use futures::{Stream, TryStreamExt};
 use tonic::{Request, Response, Status};
 
-use super::{named, status, tenant};
+use super::{for_tenant, status};
 use crate::api::state::State;
 use crate::authentication::Session;
-use crate::caller::grpc_request_id;
 
 /// The audit log over gRPC.
 pub struct Service(pub State);
@@ -27,11 +26,8 @@ impl Service {
     where
         F: Future<Output = Result<T, dnc_audit::Error>>,
     {
-        let request_id = grpc_request_id(request.metadata());
         let by = self.0.authentication.principal(request.extensions().get::<Session>()).map_err(|why| status(&why))?;
-        let reader = Reader::of(tenant(&self.0, request.metadata())?, &by);
-        let answer = work(reader, request.into_inner()).await.map_err(|why| status(&why))?;
-        Ok(named(answer, &request_id))
+        for_tenant(&self.0, request, |tenant, asked| work(Reader::of(tenant, &by), asked)).await
     }
 }
 

@@ -17,7 +17,9 @@ mod bulk;
 mod check;
 mod cluster;
 mod direct;
+mod event;
 mod exemption;
+mod gate;
 mod key;
 mod packed;
 mod registry;
@@ -41,7 +43,9 @@ use dnc_proto::v1;
 use dnc_proto::v1::audit_service_server::AuditServiceServer;
 use dnc_proto::v1::backup_service_server::BackupServiceServer;
 use dnc_proto::v1::cluster_service_server::ClusterServiceServer;
+use dnc_proto::v1::event_service_server::EventServiceServer;
 use dnc_proto::v1::exemption_service_server::ExemptionServiceServer;
+use dnc_proto::v1::gate_service_server::GateServiceServer;
 use dnc_proto::v1::key_service_server::KeyServiceServer;
 use dnc_proto::v1::registry_service_server::RegistryServiceServer;
 use dnc_proto::v1::report_service_server::ReportServiceServer;
@@ -50,6 +54,8 @@ use dnc_proto::v1::suppression_service_server::SuppressionServiceServer;
 use dnc_proto::v1::sync_service_server::SyncServiceServer;
 use dnc_proto::v1::tenant_service_server::TenantServiceServer;
 use dnc_proto::v1::version_service_server::VersionServiceServer;
+use dnc_proto::v1::webhook_service_server::WebhookServiceServer;
+use dnc_read::failure::Failure;
 use dnc_read::privacy::{log_key, masked};
 use futures::future::{BoxFuture, ready};
 use futures::{FutureExt, TryFutureExt};
@@ -73,13 +79,15 @@ use crate::grpc_status::{name, named_error, status};
 const MAX_REQUEST_BYTES: usize = 16 << 20;
 
 /// The services that health reports on; the empty name is the whole process.
-const SERVICES: [&str; 14] = [
+const SERVICES: [&str; 17] = [
     "",
     "dnc.v1.AuditService",
     "dnc.v1.BackupService",
     "dnc.v1.CheckService",
     "dnc.v1.ClusterService",
+    "dnc.v1.EventService",
     "dnc.v1.ExemptionService",
+    "dnc.v1.GateService",
     "dnc.v1.KeyService",
     "dnc.v1.RegistryService",
     "dnc.v1.ReportService",
@@ -88,6 +96,7 @@ const SERVICES: [&str; 14] = [
     "dnc.v1.SyncService",
     "dnc.v1.TenantService",
     "dnc.v1.VersionService",
+    "dnc.v1.WebhookService",
 ];
 
 /// All gRPC services. Checks are not looked for among the others, which costs about as much as judging one.
@@ -129,6 +138,9 @@ pub fn services(state: &State) -> Result<(Services, HealthReporter), tonic_refle
         .add_service(
             AuditServiceServer::new(audit::Service(state.clone())).max_decoding_message_size(MAX_REQUEST_BYTES),
         )
+        .add_service(GateServiceServer::new(gate::Service(state.clone())))
+        .add_service(EventServiceServer::new(event::Service(state.clone())))
+        .add_service(WebhookServiceServer::new(event::Service(state.clone())))
         .add_service(health)
         .add_service(reflection)
         .add_service(older_reflection);
@@ -181,6 +193,16 @@ pub async fn report(reporter: &HealthReporter, ready: bool) {
 fn tenant(state: &State, metadata: &MetadataMap) -> Result<TenantId, Status> {
     let given = metadata.get(TENANT_KEY).map(|name| name.as_bytes());
     caller::tenant(&state.cluster.known(), given).map_err(|why| status(&why))
+}
+
+/// Answers a call for the tenant that it names.
+async fn for_tenant<M, T, E: Failure, F: Future<Output = Result<T, E>>>(
+    state: &State,
+    request: tonic::Request<M>,
+    work: impl FnOnce(TenantId, M) -> F,
+) -> Result<tonic::Response<T>, Status> {
+    let (tenant, request_id) = (tenant(state, request.metadata())?, caller::grpc_request_id(request.metadata()));
+    Ok(named(work(tenant, request.into_inner()).await.map_err(|why| status(&why))?, &request_id))
 }
 
 /// A request's id as spans show it: with the numbers that it may hold named by the cluster's key.

@@ -11,12 +11,16 @@ use dnc_proto::{API_KEY, TENANT_KEY};
 use dnc_read::actor;
 
 use super::problem::Problem;
+use super::socket;
 use crate::api::state::State;
 use crate::authentication::body::Guarded;
 use crate::authentication::{Peer, bearer, doors};
 
 /// Lets in who may ask, and has them answered as long as their key is good.
 pub async fn authenticate(Shared(state): Shared<State>, mut request: Request, next: Next) -> Response {
+    if request.uri().path() == socket::PATH {
+        socket::headers_from_protocols(request.headers_mut());
+    }
     // Where there is no route there is nothing to guard; and who asks for the options of one has no key yet (Fetch, section 3.2.2).
     let route = request.extensions().get::<MatchedPath>().cloned();
     let Some(route) = route.filter(|_| !state.authentication.is_off() && request.method() != Method::OPTIONS) else {
@@ -53,6 +57,7 @@ pub async fn authenticate(Shared(state): Shared<State>, mut request: Request, ne
         why = session.clone().ended() => return Problem::of(&why.meanwhile(is_check)).into_response(),
     };
     match session.recheck() {
+        Ok(()) if response.status().is_informational() => response,
         // Nothing but the end of the connection says that an answer is not whole.
         Ok(()) => response.map(|body| Body::new(Guarded::new(body, session, |why| Err(axum::Error::new(why))))),
         Err(why) => Problem::of(&why.meanwhile(is_check)).into_response(),

@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use axum::Router;
 use axum::extract::{Request, State as Shared};
 use axum::http::uri::Authority;
-use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, header};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, Uri, header};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use dnc_meta_client::trace::TRACEPARENT;
@@ -35,12 +35,15 @@ pub fn with_cors(app: Router, allowed: &[Origin]) -> Router {
     }
     let origins =
         allowed.iter().map(|origin| HeaderValue::from_str(origin.as_str()).expect("checked when it was read"));
-    let named = [REQUEST_ID_KEY, TENANT_KEY, API_KEY, IDEMPOTENCY_KEY, TRACEPARENT].map(HeaderName::from_static);
+    let named = [REQUEST_ID_KEY, TENANT_KEY, API_KEY, IDEMPOTENCY_KEY, TRACEPARENT, "last-event-id"]
+        .map(HeaderName::from_static);
     let cors = CorsLayer::new()
         .allow_origin(AllowOrigin::list(origins))
         .allow_methods([Method::GET, Method::POST, Method::PUT, Method::PATCH, Method::DELETE])
         .allow_headers(named.into_iter().chain([header::CONTENT_TYPE, header::AUTHORIZATION]).collect::<Vec<_>>())
-        .expose_headers([REQUEST_ID_KEY, RETRY_AFTER_MS, "retry-after"].map(HeaderName::from_static));
+        .expose_headers(
+            [REQUEST_ID_KEY, RETRY_AFTER_MS, "retry-after", super::gate::VERDICT].map(HeaderName::from_static),
+        );
     app.layer(cors)
 }
 
@@ -51,7 +54,9 @@ pub fn guarded(app: Router, state: State) -> Router {
 
 async fn guard(Shared(state): Shared<State>, request: Request, next: Next) -> Response {
     let needs_keys = state.options.authentication == Mode::Required;
-    let refused = !request.method().is_safe()
+    // Browsers let any page read a WebSocket. One that is served from the browser's own machine is a developer's.
+    let is_socket = request.uri().path() == super::socket::PATH && !is_of_a_local_page(request.headers());
+    let refused = (is_socket || !request.method().is_safe())
         && is_of_another_site(request.headers(), &state.options.allowed_origins, needs_keys);
     let mut response = if refused { Problem::foreign_page().into_response() } else { next.run(request).await };
     for (name, value) in TOLD {
@@ -76,6 +81,11 @@ fn is_of_another_site(headers: &HeaderMap, allowed: &[Origin], needs_keys: bool)
         },
         (None, None) => false,
     }
+}
+
+fn is_of_a_local_page(headers: &HeaderMap) -> bool {
+    let origin = headers.get(header::ORIGIN).and_then(|origin| origin.to_str().ok()?.parse::<Uri>().ok());
+    origin.is_some_and(|origin| matches!(origin.host(), Some("localhost" | "127.0.0.1" | "[::1]")))
 }
 
 /// Whether a foreign site could have pointed this name at the router (DNS rebinding). A browser takes its page for the router's own.

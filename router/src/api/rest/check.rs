@@ -4,6 +4,7 @@ use axum::extract::State as Shared;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
+use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
 use dnc_proto::json::CheckAnswer;
 use dnc_read::answer::invalid_number;
@@ -98,6 +99,14 @@ pub struct BulkBody {
     campaign: String,
 }
 
+impl CheckParams {
+    /// Who asks.
+    pub fn caller(self, tenant: TenantId, id: RequestId) -> Result<Caller, Invalid> {
+        caller::asker(tenant, self.brand, self.campaign)
+            .and_then(|asker| Caller::new(Api::Rest, id.0, asker, self.call_id, self.checked_by))
+    }
+}
+
 /// The routes.
 pub fn routes() -> OpenApiRouter<State> {
     OpenApiRouter::new().routes(routes!(one_by_path)).routes(routes!(one)).routes(routes!(many))
@@ -120,10 +129,7 @@ pub async fn one_by_path(
     PhonePath(phone): PhonePath,
     Params(params): Params<CheckParams>,
 ) -> Result<Response, Problem> {
-    let caller = caller::asker(tenant, params.brand, params.campaign)
-        .and_then(|asker| Caller::new(Api::Rest, id.0, asker, params.call_id, params.checked_by))
-        .map_err(Problem::in_parameters)?
-        .of(session.as_ref());
+    let caller = params.caller(tenant, id).map_err(Problem::in_parameters)?.of(session.as_ref());
     let number =
         PhoneNumber::parse(&phone).map_err(|why| Problem::not_a_number("phone", &invalid_number(why).message))?;
     Ok(answer(&state, &caller, number).await)

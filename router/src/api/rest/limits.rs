@@ -39,7 +39,8 @@ impl Failure for MaybeDone {
 
 /// Refuses a request when as many are under way as the router takes.
 pub async fn admit(Shared(state): Shared<State>, request: Request, next: Next) -> Response {
-    if PROBES.contains(&request.uri().path()) {
+    // Subscribers stay for days, and have a bound of their own.
+    if PROBES.contains(&request.uri().path()) || request.uri().path() == super::events::PATH {
         return next.run(request).await;
     }
     match state.admission.request(named(request.headers())) {

@@ -18,9 +18,11 @@ mod cluster_plans;
 mod cluster_recovery;
 mod cluster_upgrade;
 mod erase;
+mod events;
 mod exemptions;
 mod exemptions_many;
 mod frame;
+mod gate;
 mod import;
 mod keys;
 mod limits;
@@ -32,6 +34,7 @@ mod registries;
 mod registry_body;
 mod report;
 mod rules;
+mod socket;
 mod suppression;
 mod suppression_bulk;
 mod suppression_lists;
@@ -40,6 +43,7 @@ mod tenants;
 #[cfg(test)]
 mod tests;
 mod versions;
+mod webhooks;
 mod write_id;
 
 use std::sync::Arc;
@@ -86,6 +90,8 @@ fn brief() -> Vec<OpenApiRouter<State>> {
         cluster_upgrade::routes(),
         erase::routes(),
         audit::routes(),
+        gate::routes(),
+        webhooks::routes(),
     ]
 }
 
@@ -112,6 +118,8 @@ fn long() -> Vec<OpenApiRouter<State>> {
         backups::routes(),
         report::long_routes(),
         audit::long_routes(),
+        events::routes(),
+        socket::routes(),
     ]
 }
 

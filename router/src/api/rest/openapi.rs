@@ -52,8 +52,9 @@ pub const DOCUMENT: &str = "/api/v1/openapi.json";
 pub const PAGE: &str = "/api/v1/docs";
 
 /// What operations are sorted by, and what each is about.
-pub const TAGS: [(&str, &str); 12] = [
+pub const TAGS: [(&str, &str); 14] = [
     ("check", "May this number be called?"),
+    ("gate", "Yes or no in front of each call, and how registries come into force there."),
     ("suppression", "Opt-outs: who is not to be called."),
     ("rule", "Patterns that list numbers without naming them."),
     ("exemption", "Who may be called although a federal or state list names them."),
@@ -63,6 +64,7 @@ pub const TAGS: [(&str, &str); 12] = [
     ("key", "API keys: who may call, and what they may do."),
     ("report", "What was checked and found."),
     ("audit", "Records of checks, changes and calls, and their proofs."),
+    ("event", "What happens, for subscribers and webhooks; and STOP messages that come in."),
     ("cluster", "How the cluster stands, and which replicas move where. For operators."),
     ("process", "This router: life, readiness, metrics."),
 ];
@@ -112,7 +114,7 @@ pub fn document(mut described: OpenApi, options: &Options) -> OpenApi {
     components.schemas.extend(schemas);
     limit_bulks(components, options.max_bulk_rest);
     for (path, item) in &mut described.paths.paths {
-        let of_the_api = path.starts_with("/api/") || path.starts_with("/internal/");
+        let of_the_api = ["/api/", "/internal/", "/ws/"].iter().any(|start| path.starts_with(start));
         operations(item).for_each(|operation| complete(operation, of_the_api));
     }
     described

@@ -170,8 +170,18 @@ impl Problem {
 
     /// A page of a site that nobody named wants to change something.
     pub fn foreign_page() -> Self {
-        let why = "a page of another site cannot change anything here, unless the router's setting `allowed_origins` names that site";
+        let why = "a page of another site cannot change anything here or follow events, unless the router's setting `allowed_origins` names that site";
         Self::new(Code::ForeignPage, why)
+    }
+
+    /// The gate says no.
+    pub fn call_stopped(why: String) -> Self {
+        Self::new(Code::CallStopped, why)
+    }
+
+    /// Its word for programs.
+    pub fn code(&self) -> &'static str {
+        self.code.as_str()
     }
 
     /// The body is packed.
@@ -242,7 +252,7 @@ impl Problem {
         }
         if self.status == StatusCode::UNAUTHORIZED {
             // As RFC 9110 wants it, section 15.5.2.
-            headers.insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
+            headers.entry(header::WWW_AUTHENTICATE).or_insert(HeaderValue::from_static("Bearer"));
         }
         Body::from(serde_json::to_vec(&self).expect("texts and numbers are JSON"))
     }

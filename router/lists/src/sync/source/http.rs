@@ -236,7 +236,7 @@ fn sort_out(error: reqwest::Error) -> SourceError {
 }
 
 /// The innermost cause in words.
-fn reason(error: reqwest::Error) -> String {
+pub fn reason(error: reqwest::Error) -> String {
     let error = error.without_url();
     let mut cause: &dyn std::error::Error = &error;
     while let Some(next) = cause.source() {

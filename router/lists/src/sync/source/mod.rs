@@ -14,7 +14,7 @@ mod sftp;
 use jiff::civil::Date;
 
 pub use self::error::{Again, SourceError};
-pub use self::http::{ask, client};
+pub use self::http::{ask, client, reason};
 pub use self::location::Location;
 pub use self::s3::{bucket, lockable_bucket, object_storage_cause};
 use super::download::Download;

@@ -39,7 +39,7 @@ fn every_operation_has_a_name_of_its_own_a_tag_and_the_common_errors() {
         assert!(TAGS.iter().any(|(name, _)| *name == tag), "{what}: {tag} is not in TAGS");
         assert!(operation["summary"].is_string(), "{what}: no summary");
         let responses = operation["responses"].as_object().expect("responses");
-        assert!(responses.keys().any(|status| status.starts_with('2')), "{what}: how does it succeed?");
+        assert!(responses.keys().any(|status| status.starts_with(['1', '2'])), "{what}: how does it succeed?");
         for (status, response) in responses {
             assert!(response["headers"][REQUEST_ID_KEY].is_object(), "{what} {status}");
             let is_problem = response["content"][problem::MEDIA_TYPE].is_object();

@@ -20,6 +20,8 @@ pub enum Code {
     NotAllowed,
     /// A page of another site may not do this.
     ForeignPage,
+    /// The gate says that the call must not be made.
+    CallStopped,
     /// There is nothing under this path, or of this name.
     NotFound,
     /// The path takes other methods.
@@ -60,6 +62,7 @@ impl Code {
             Code::NotAuthenticated => "not-authenticated",
             Code::NotAllowed => "not-allowed",
             Code::ForeignPage => "foreign-page",
+            Code::CallStopped => "call-stopped",
             Code::NotFound => "not-found",
             Code::WrongMethod => "wrong-method",
             Code::TooSlow => "too-slow",
@@ -82,7 +85,7 @@ impl Code {
             Code::MalformedRequest | Code::InvalidRequest | Code::InvalidNumber => StatusCode::BAD_REQUEST,
             Code::NotAuthenticated => StatusCode::UNAUTHORIZED,
             Code::NotAllowed => StatusCode::FORBIDDEN,
-            Code::ForeignPage => StatusCode::FORBIDDEN,
+            Code::ForeignPage | Code::CallStopped => StatusCode::FORBIDDEN,
             Code::NotFound => StatusCode::NOT_FOUND,
             Code::WrongMethod => StatusCode::METHOD_NOT_ALLOWED,
             Code::TooSlow => StatusCode::REQUEST_TIMEOUT,
@@ -105,6 +108,7 @@ impl Code {
             Code::NotAuthenticated => "Not authenticated",
             Code::NotAllowed => "Not allowed",
             Code::ForeignPage => "Page of another site",
+            Code::CallStopped => "Call stopped",
             Code::NotFound => "Not found",
             Code::WrongMethod => "Wrong method",
             Code::TooSlow => "Too slow",

@@ -1,0 +1,81 @@
+//! `dnc rollout`: registries come into force at the gate step by step.
+
+use std::process::ExitCode;
+
+use anyhow::{Context, Result};
+use dnc_proto::v1::{RegistryRollout, Rollout, SetRolloutRequest};
+
+use super::{client, explain};
+use crate::args::{Caller, Output};
+use crate::output::{self, thousands};
+
+/// Arguments of `dnc rollout`.
+#[derive(clap::Args)]
+pub struct RolloutArgs {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(clap::Subcommand)]
+enum Command {
+    /// Show the stage of each registry, and how many calls it would have stopped.
+    Status {
+        /// Days that are counted, today (UTC) included.
+        #[arg(long, default_value_t = 7, value_parser = clap::value_parser!(u32).range(1..))]
+        days: u32,
+        #[command(flatten)]
+        caller: Caller,
+    },
+    /// Set the stage of a registry. Below 100 the gate lets calls pass whose numbers it lists.
+    Set {
+        /// The registry.
+        registry: String,
+        /// shadow; 1, 10, 50 or 100, the percent of its numbers that are stopped; or enforce.
+        stage: String,
+        #[command(flatten)]
+        caller: Caller,
+    },
+}
+
+/// Does what was asked.
+pub async fn run(asked: RolloutArgs) -> Result<ExitCode> {
+    match asked.command {
+        Command::Status { days, caller } => {
+            let rollout = client(&caller)?.rollout(days).await.map_err(explain).context("ask for the rollout")?;
+            if caller.output == Output::Json { output::json(&rollout) } else { show(&rollout) }
+        }
+        Command::Set { registry, stage, caller } => {
+            let set = client(&caller)?.set_rollout(SetRolloutRequest { registry, stage }).await;
+            let set = set.map_err(explain).context("set the stage")?;
+            let what = match set.stage.as_str() {
+                "enforce" | "100" => "stops all calls".into(),
+                "shadow" => "stops NO call".into(),
+                percent => format!("stops only {percent} % of the calls"),
+            };
+            match caller.output {
+                Output::Json => output::json(&set),
+                Output::Text => {
+                    output::line(format_args!("the gate {what} to numbers that only {} lists", set.registry))
+                }
+            }
+        }
+    }?;
+    Ok(ExitCode::SUCCESS)
+}
+
+fn show(rollout: &Rollout) -> Result<()> {
+    let [clear, stopped, let_pass] = [rollout.clear, rollout.stopped, rollout.let_pass].map(thousands);
+    let Rollout { tenant, since, .. } = rollout;
+    output::line(format_args!(
+        "tenant {tenant}, calls since {since}: {clear} clear, {stopped} stopped, {let_pass} let pass\n"
+    ))?;
+    let row = |one: &RegistryRollout| vec![one.registry.clone(), one.stage.clone(), thousands(one.let_pass)];
+    output::table(
+        &["REGISTRY", "STAGE", "WOULD HAVE STOPPED"],
+        &rollout.registries.iter().map(row).collect::<Vec<_>>(),
+    )?;
+    if rollout.let_pass > 0 {
+        output::note("their numbers are the records call_let_pass of: dnc audit search --kind changes");
+    }
+    Ok(())
+}

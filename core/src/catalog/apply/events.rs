@@ -1,0 +1,73 @@
+//! What tenants set about the gate and about events: rollouts and webhooks.
+
+use crate::catalog::{Catalog, Decision, Refusal};
+use crate::feed::LEVEL;
+use crate::gate::{Stage, can_roll_out};
+use crate::ids::{RegistryId, TenantId};
+use crate::registry::check_name;
+use crate::tenant::Tenant;
+use crate::webhook::{MAX_OF_TENANT, MAX_WEBHOOKS, Webhook};
+
+impl Catalog {
+    pub(super) fn set_rollout(
+        &mut self,
+        tenant: TenantId,
+        registry: RegistryId,
+        stage: Option<Stage>,
+    ) -> Result<Decision, Refusal> {
+        let mut changed = self.tenant_for_events(tenant)?;
+        let known = self.registries.get(&registry).filter(|known| known.owner.is_none_or(|owner| owner == tenant));
+        match (known.ok_or(Refusal::UnknownRegistry)?.kind, stage) {
+            (_, None) => changed.rollout.remove(&registry),
+            (kind, Some(stage)) if can_roll_out(kind) => changed.rollout.insert(registry, stage),
+            (_, Some(_)) => return Err(Refusal::AlwaysEnforced),
+        };
+        self.replace_tenant(changed)
+    }
+
+    pub(super) fn set_webhook(
+        &mut self,
+        tenant: TenantId,
+        name: String,
+        webhook: Webhook,
+    ) -> Result<Decision, Refusal> {
+        check_name(&name)?;
+        let mut changed = self.tenant_for_events(tenant)?;
+        let is_full = || {
+            changed.webhooks.len() >= MAX_OF_TENANT
+                || self.tenants.values().map(|tenant| tenant.webhooks.len()).sum::<usize>() >= MAX_WEBHOOKS
+        };
+        match changed.webhooks.get(&name) {
+            Some(known) if *known == webhook => {}
+            Some(_) if webhook.edition == 1 => return Err(Refusal::WebhookNameTaken),
+            Some(known) if (known.id, known.edition + 1) != (webhook.id, webhook.edition) => {
+                return Err(Refusal::Edited);
+            }
+            Some(_) => {}
+            None if webhook.edition != 1 => return Err(Refusal::UnknownWebhook),
+            None if is_full() => return Err(Refusal::Full("webhooks".into())),
+            None => {}
+        }
+        changed.webhooks.insert(name, webhook);
+        self.replace_tenant(changed)
+    }
+
+    pub(super) fn remove_webhook(&mut self, tenant: TenantId, name: &str) -> Result<Decision, Refusal> {
+        let mut changed = self.tenant_for_events(tenant)?;
+        changed.webhooks.remove(name);
+        self.replace_tenant(changed)
+    }
+
+    fn tenant_for_events(&self, tenant: TenantId) -> Result<Tenant, Refusal> {
+        self.check_level(LEVEL)?;
+        Ok(self.tenants.get(&tenant).ok_or(Refusal::UnknownTenant)?.as_ref().clone())
+    }
+
+    fn replace_tenant(&mut self, changed: Tenant) -> Result<Decision, Refusal> {
+        if self.tenants.get(&changed.id).is_none_or(|known| **known != changed) {
+            self.tenants.insert(Tenant { edition: changed.edition + 1, ..changed });
+            self.bump_view();
+        }
+        self.done()
+    }
+}

@@ -1,0 +1,99 @@
+//! Webhooks, as their tenant holds them: events that go out to a URL, or text messages that come in from a provider.
+
+use serde::{Deserialize, Serialize};
+
+use crate::ids::RequestId;
+use crate::registry::SealedKey;
+
+/// Most webhooks of a tenant, and of a cluster.
+pub const MAX_OF_TENANT: usize = 20;
+/// One router delivers all of them.
+pub const MAX_WEBHOOKS: usize = 1_000;
+
+/// One webhook.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Webhook {
+    /// Tells it from an earlier one of the same name.
+    pub id: RequestId,
+    /// Counts its changes, from 1.
+    pub edition: u64,
+    /// What signs its requests, or verifies them.
+    pub secret: SealedKey,
+    /// Which way they go.
+    pub direction: Direction,
+}
+
+/// Which way a webhook goes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Direction {
+    /// Events go out.
+    Outbound(Outbound),
+    /// Text messages come in.
+    Inbound(Inbound),
+}
+
+/// Where events go, and which.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Outbound {
+    /// Where.
+    pub url: String,
+    /// Which.
+    pub filter: EventFilter,
+    /// The cursor behind which it begins.
+    pub from: String,
+    /// The secret before, and until when that signs too, milliseconds since 1970.
+    pub previous: Option<(SealedKey, u64)>,
+    /// Why nothing is sent.
+    pub paused: Option<String>,
+}
+
+/// Which events, as it was asked for.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EventFilter {
+    /// Their types.
+    pub event_types: Vec<String>,
+    /// Regular expressions for their numbers.
+    pub phone_patterns: Vec<String>,
+    /// Their registries.
+    pub providers: Vec<String>,
+    /// Their severities.
+    pub severities: Vec<String>,
+}
+
+/// Where text messages come from, and what a STOP among them is for.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Inbound {
+    /// Who sends them.
+    pub provider: Provider,
+    /// The URL that the provider calls, where that is signed.
+    pub url: String,
+    /// The scope of the opt-outs, as requests write it.
+    pub scope: String,
+}
+
+/// A provider of text messages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Provider {
+    /// Signs URL and form with the account's token.
+    Twilio,
+    /// Signs time and body with Ed25519.
+    Telnyx,
+    /// Shows a user and a password.
+    Bandwidth,
+}
+
+// === impl Provider ===
+
+impl Provider {
+    /// All of them.
+    pub const ALL: [Provider; 3] = [Provider::Twilio, Provider::Telnyx, Provider::Bandwidth];
+
+    /// The word for it in requests and answers.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Provider::Twilio => "twilio",
+            Provider::Telnyx => "telnyx",
+            Provider::Bandwidth => "bandwidth",
+        }
+    }
+}

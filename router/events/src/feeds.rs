@@ -1,0 +1,132 @@
+//! Where durable events come from, and how a part of them is read.
+
+use std::time::Duration;
+
+use dnc_core::catalog::Catalog;
+use dnc_core::feed::{FeedPage, Topic, VIOLATIONS_SHARD};
+use dnc_core::ids::ShardId;
+use dnc_core::query::{ShardAnswer, ShardQuery};
+use dnc_core::registry::MAX_HISTORY;
+use dnc_read::cluster::SharedCluster;
+use serde_json::json;
+use tokio::time::Instant;
+
+use crate::cursor::Place;
+use crate::event::{Event, Kind, Severity};
+use crate::filter::Filter;
+use crate::words;
+
+/// Time for a shard to answer, besides the time that it is to wait.
+const ASK: Duration = Duration::from_secs(2);
+
+/// One feed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Feed {
+    /// The syncs that the catalog remembers.
+    Syncs,
+    /// One that a shard keeps.
+    Shard(ShardId, Topic),
+}
+
+/// What comes behind a place.
+#[derive(Debug, Default)]
+pub struct Page {
+    /// Says that events are missing before these.
+    pub gap: Option<Event>,
+    /// Where it begins: the place that was asked for, unless there is a gap.
+    pub begin: Place,
+    /// Each with the place behind it.
+    pub events: Vec<(u64, Event)>,
+    /// Where it ends.
+    pub end: Place,
+}
+
+// === impl Feed ===
+
+impl Feed {
+    /// Those of a cluster, in the order of cursors.
+    pub fn all(catalog: &Catalog) -> impl Iterator<Item = Feed> + use<> {
+        let opt_outs = (0..catalog.shard_map.shards()).map(|shard| Feed::Shard(ShardId(shard), Topic::OptOuts));
+        [Feed::Syncs, Feed::Shard(VIOLATIONS_SHARD, Topic::Violations)].into_iter().chain(opt_outs)
+    }
+
+    pub fn generation(self, catalog: &Catalog) -> u64 {
+        if let Feed::Shard(shard, _) = self { catalog.generation(shard) } else { 0 }
+    }
+
+    /// Whether a filter takes anything of it.
+    pub fn is_wanted(self, filter: &Filter) -> bool {
+        match self {
+            Feed::Syncs => filter.wants(Kind::Synced) || filter.wants(Kind::ProviderStatus),
+            Feed::Shard(_, Topic::Violations) => filter.wants(Kind::Violation),
+            Feed::Shard(_, Topic::OptOuts) => filter.wants(Kind::Suppressed) || filter.wants(Kind::Released),
+        }
+    }
+
+    /// What comes behind a place, after waiting so long for anything; without a place, only where it ends. None if it cannot be read now.
+    pub async fn read(self, cluster: &SharedCluster, place: Option<Place>, wait: Duration) -> Option<Page> {
+        let Feed::Shard(shard, topic) = self else {
+            let after = place.map(|place| place.after);
+            let _ = cluster.wait_for(wait, |catalog| after.is_none_or(|after| 2 * catalog.revision > after)).await;
+            return Some(syncs(&cluster.known().catalog, after));
+        };
+        let generation = self.generation(&cluster.known().catalog);
+        // Nobody knows from where on a recovered shard differs, so all that it has is read again.
+        let after = match place {
+            Some(place) if place.generation > generation => return None,
+            Some(place) if place.generation < generation => Some(0),
+            place => place.map(|place| place.after),
+        };
+        let query = ShardQuery::Feed { topic, after, wait_ms: wait.as_millis() as u32 };
+        let Ok(ShardAnswer::Feed(read)) = cluster.query(shard, &query, Instant::now() + wait + ASK).await else {
+            return None;
+        };
+        let known = cluster.known();
+        if self.generation(&known.catalog) != generation {
+            return None;
+        }
+        let FeedPage { begin, end, entries, .. } = read;
+        let begin = Place { generation, after: after.map_or(end, |after| after.max(begin).min(end)) };
+        let mut events = Vec::new();
+        for (last, entry) in entries {
+            let of_entry = words::of_entry(entry, &known.catalog);
+            let first = last + 1 - of_entry.len() as u64;
+            events.extend((first..).zip(of_entry).filter(|(at, _)| *at > begin.after));
+        }
+        let of = if topic == Topic::OptOuts { "opt_outs" } else { "violations" };
+        Some(Page {
+            gap: place.filter(|place| *place != begin).map(|place| {
+                gap(of, if place.generation == generation && place < begin { "expired" } else { "recovered" })
+            }),
+            begin,
+            end: Place { generation, after: events.last().map_or(begin.after, |(at, _)| *at) },
+            events,
+        })
+    }
+}
+
+/// The events of the syncs behind a place. A revision has two places, for a sync has two events at most.
+fn syncs(catalog: &Catalog, after: Option<u64>) -> Page {
+    let after = after.unwrap_or(2 * catalog.revision);
+    let (begin, end) =
+        (Place { generation: 0, after }, Place { generation: 0, after: after.max(2 * catalog.revision) });
+    let mut page = Page { begin, end, ..Page::default() };
+    for registry in catalog.registries.values() {
+        let (history, revisions) = (&registry.sync.history, &registry.sync.revisions);
+        if revisions.len() == MAX_HISTORY && 2 * revisions[0] > after {
+            page.gap = Some(gap("syncs", "expired"));
+        }
+        for (at, revision) in
+            (history.len().saturating_sub(revisions.len())..).zip(revisions).filter(|(_, made)| 2 * **made > after)
+        {
+            let events = words::of_sync(registry, &history[at], at.checked_sub(1).map(|before| &history[before]));
+            page.events.extend((2 * revision - 1..).zip(events).filter(|(at, _)| *at > after));
+        }
+    }
+    page.events.sort_by_key(|(at, _)| *at);
+    page
+}
+
+fn gap(of: &str, cause: &str) -> Event {
+    Event::now(Kind::Gap, Severity::Critical, json!({ "of": of, "cause": cause }))
+}

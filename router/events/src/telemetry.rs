@@ -1,0 +1,46 @@
+//! What is counted of events.
+
+use metrics::{counter, gauge};
+
+/// A subscriber has come, or gone.
+pub fn subscribers(by: f64) {
+    gauge!("dnc_event_subscribers").increment(by);
+}
+
+/// An event of this type was handed to a subscriber.
+pub fn sent(kind: &'static str) {
+    counter!("dnc_events_sent_total", "type" => kind).increment(1);
+}
+
+/// The router has ended a stream.
+pub fn closed(why: &'static str) {
+    counter!("dnc_event_streams_closed_total", "why" => why).increment(1);
+}
+
+/// An attempt to deliver an event was `taken`, or has `failed`.
+pub fn attempt(outcome: &'static str) {
+    counter!("dnc_webhook_attempts_total", "outcome" => outcome).increment(1);
+}
+
+/// So many outbound webhooks are `failing`, or `paused`.
+pub fn webhooks(state: &'static str, count: usize) {
+    gauge!("dnc_webhooks", "state" => state).set(count as f64);
+}
+
+/// What has become of a request of a provider, or of a message in it.
+pub fn inbound(outcome: &'static str) {
+    counter!("dnc_inbound_messages_total", "outcome" => outcome).increment(1);
+}
+
+/// Says what it means, for the exporter.
+pub fn describe() {
+    metrics::describe_gauge!("dnc_event_subscribers", "subscribers to events on this router");
+    metrics::describe_counter!("dnc_events_sent_total", "events that were handed to subscribers, gaps among them");
+    metrics::describe_counter!("dnc_event_streams_closed_total", "streams of events that this router has ended");
+    metrics::describe_counter!("dnc_webhook_attempts_total", "attempts to deliver an event to a webhook");
+    metrics::describe_gauge!("dnc_webhooks", "outbound webhooks that fail or are paused, on the router that delivers");
+    metrics::describe_counter!("dnc_inbound_messages_total", "text messages from providers: opt_out, other, refused");
+    ["opt_out", "other", "refused"].into_iter().for_each(|outcome| {
+        counter!("dnc_inbound_messages_total", "outcome" => outcome).increment(0);
+    });
+}

@@ -1,0 +1,146 @@
+//! Which router delivers. It keeps replacing one cell, which also says how far each webhook has come; another router takes over when the
+//! cell has stood still for longer than the first goes on without replacing it. No clock is compared with another.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+
+use dnc_core::catalog::Catalog;
+use dnc_core::cell::CellName;
+use dnc_core::ids::{RequestId, TenantId};
+use dnc_core::webhook::{Direction, Outbound, Webhook};
+use dnc_read::cells;
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+
+use super::Webhooks;
+use super::deliver::Delivery;
+use crate::telemetry;
+
+/// How often the cell is replaced, or looked at by the others.
+const EVERY: Duration = Duration::from_secs(1);
+/// For so long it must have stood still: longer than a pause and two writes.
+const TAKE_OVER: Duration = Duration::from_secs(10);
+const _: () = assert!(TAKE_OVER.as_secs() > EVERY.as_secs() + 2 * cells::WRITE.as_secs());
+
+/// What the cell holds.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Deliveries {
+    /// Tells the router that delivers from others; none if it has let go.
+    by: Option<u64>,
+    /// The newest catalog by which webhooks were found to be gone.
+    revision: u64,
+    pub progress: BTreeMap<RequestId, Progress>,
+}
+
+/// How far a webhook has come.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Progress {
+    /// All events before it were taken; empty at first.
+    pub cursor: String,
+    pub delivered: u64,
+    pub failing: Option<Failing>,
+}
+
+/// Why a target takes nothing.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Failing {
+    /// The edition of the webhook that fails: one that is changed or resumed begins anew.
+    pub edition: u64,
+    pub since_ms: u64,
+    pub why: String,
+}
+
+/// All outbound webhooks.
+fn outbound(catalog: &Catalog) -> impl Iterator<Item = (TenantId, &String, &Webhook, &Outbound)> {
+    let all = catalog.tenants.values().flat_map(|tenant| tenant.webhooks.iter().map(|one| (tenant.id, one)));
+    all.filter_map(|(tenant, (name, webhook))| match &webhook.direction {
+        Direction::Outbound(to) => Some((tenant, name, webhook, to)),
+        Direction::Inbound(_) => None,
+    })
+}
+
+// === impl Deliveries ===
+
+impl Deliveries {
+    /// Forgets the webhooks that are gone, unless the catalog is too old to say; and gives a copy.
+    fn tidied(&mut self, catalog: &Catalog) -> Deliveries {
+        if catalog.revision > self.revision {
+            let there: BTreeSet<RequestId> = outbound(catalog).map(|(_, _, webhook, _)| webhook.id).collect();
+            self.progress.retain(|id, _| there.contains(id));
+            self.revision = catalog.revision;
+        }
+        self.clone()
+    }
+}
+
+// === impl Webhooks ===
+
+impl Webhooks {
+    /// Delivers whenever no other router does, until `stop`.
+    pub async fn keep_delivering(self, stop: CancellationToken) {
+        // The version of the cell, and since when it is known.
+        let mut seen = (0, Instant::now());
+        while self.secrets.are_there() && !stop.is_cancelled() {
+            let look = async {
+                self.cluster.wait_for(TAKE_OVER, |catalog| outbound(catalog).next().is_some()).await.ok()?;
+                cells::read::<Deliveries>(&self.cluster, CellName::Deliveries).await.ok()
+            };
+            if let Some((version, cell)) = stop.run_until_cancelled(look).await.flatten() {
+                if version != seen.0 {
+                    seen = (version, Instant::now());
+                }
+                if cell.by.is_none() || seen.1.elapsed() >= TAKE_OVER {
+                    self.deliver_all(version, cell, &stop).await;
+                    telemetry::webhooks("failing", 0);
+                    telemetry::webhooks("paused", 0);
+                }
+            }
+            stop.run_until_cancelled(sleep(EVERY)).await;
+        }
+    }
+
+    /// Delivers for as long as it can replace the cell, and there is a webhook.
+    async fn deliver_all(&self, mut version: u64, cell: Deliveries, stop: &CancellationToken) {
+        let cell = Arc::new(Mutex::new(Deliveries { by: Some(rand::random()), ..cell }));
+        let (mut tasks, mut running) = (JoinSet::new(), HashMap::<(RequestId, u64), AbortHandle>::new());
+        loop {
+            if stop.is_cancelled() || outbound(&self.cluster.known().catalog).next().is_none() {
+                tasks.shutdown().await;
+                cell.lock().by = None;
+            }
+            let now = cell.lock().tidied(&self.cluster.known().catalog);
+            if cells::replace(&self.cluster, CellName::Deliveries, version, &now).await != Ok(true) || now.by.is_none()
+            {
+                return;
+            }
+            version += 1;
+            let known = self.cluster.known();
+            let mut before = std::mem::take(&mut running);
+            let (mut failing, mut paused) = (0, 0);
+            for (tenant, name, webhook, to) in outbound(&known.catalog) {
+                let edition = (webhook.id, webhook.edition);
+                if to.paused.is_some() {
+                    paused += 1;
+                    continue;
+                }
+                failing +=
+                    usize::from(now.progress.get(&webhook.id).is_some_and(|progress| progress.failing.is_some()));
+                let task = before.remove(&edition).filter(|task| !task.is_finished()).unwrap_or_else(|| {
+                    let (name, webhook, to, cell) = (name.clone(), webhook.clone(), to.clone(), Arc::clone(&cell));
+                    tasks.spawn(Delivery { webhooks: self.clone(), tenant, name, webhook, to, cell }.run())
+                });
+                running.insert(edition, task);
+            }
+            before.values().for_each(AbortHandle::abort);
+            while tasks.try_join_next().is_some() {}
+            telemetry::webhooks("failing", failing);
+            telemetry::webhooks("paused", paused);
+            let changed = self.cluster.wait_for(EVERY, |now| now.view_revision != known.catalog.view_revision);
+            stop.run_until_cancelled(changed).await;
+        }
+    }
+}

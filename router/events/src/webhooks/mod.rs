@@ -1,0 +1,69 @@
+//! Webhooks: events that go out by Standard Webhooks, and STOP messages that come in.
+//!
+//! [`manage`] changes them in the catalog. One router at a time has the [`lease`], and there a task for each webhook does [`deliver`],
+//! to a [`target`] that is allowed. [`inbound`] takes what [`providers`] send, and [`stop_words`] says what it means.
+
+mod deliver;
+mod inbound;
+mod lease;
+mod manage;
+mod providers;
+mod sign;
+mod stop_words;
+mod target;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+
+use dnc_core::ids::RequestId;
+use dnc_core::webhook::EventFilter;
+use dnc_lists::secrets::{Owner, Secrets};
+use dnc_optouts::suppress::Suppressions;
+use dnc_proto::v1;
+use dnc_read::cluster::SharedCluster;
+
+pub use self::providers::Request;
+use self::target::Targets;
+use crate::Events;
+
+/// The webhooks of a cluster, as one router has them. Clones share them.
+#[derive(Clone)]
+pub struct Webhooks {
+    cluster: SharedCluster,
+    events: Events,
+    suppressions: Suppressions,
+    secrets: Secrets,
+    targets: Arc<Targets>,
+}
+
+/// The webhook of this id, as the owner of a secret.
+#[derive(Clone, Copy)]
+struct Of(RequestId);
+
+// === impl Webhooks ===
+
+impl Webhooks {
+    /// Sends these events, and adds opt-outs there. Without secrets it does neither.
+    pub fn new(events: Events, suppressions: Suppressions) -> Webhooks {
+        let targets = Arc::new(Targets::new(&events.options.private_targets));
+        Webhooks { cluster: events.hub.cluster.clone(), events, suppressions, secrets: Secrets::default(), targets }
+    }
+
+    /// The same with what seals and opens their secrets.
+    pub fn with_secrets(self, secrets: Secrets) -> Webhooks {
+        Webhooks { secrets, ..self }
+    }
+}
+
+impl Owner for Of {
+    fn associated(self) -> Vec<u8> {
+        [b"dnc/webhook-secret".as_slice(), &self.0.0.to_be_bytes()].concat()
+    }
+}
+
+/// A filter as requests and answers have it.
+fn shown(filter: EventFilter) -> v1::EventFilter {
+    let EventFilter { event_types, phone_patterns, providers, severities } = filter;
+    v1::EventFilter { event_types, phone_patterns, providers, severities }
+}

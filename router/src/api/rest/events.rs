@@ -1,0 +1,101 @@
+//! Events as server-sent events, and how they stand.
+
+use std::convert::Infallible;
+
+use axum::Json;
+use axum::body::Body;
+use axum::extract::{RawQuery, State as Shared};
+use axum::http::{HeaderMap, header};
+use axum::response::{IntoResponse, Response};
+use dnc_proto::v1;
+use futures::StreamExt;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::openapi::TenantHeader;
+use super::problem::Problem;
+use super::read::{Authenticated, By, Tenant};
+use crate::api::state::State;
+use crate::api::subscriber::Subscriber;
+
+/// Where the stream is.
+pub const PATH: &str = "/api/v1/dnc/events";
+
+/// The routes.
+pub fn routes() -> OpenApiRouter<State> {
+    OpenApiRouter::new().routes(routes!(subscribe)).routes(routes!(info))
+}
+
+/// Reads parameters that may be repeated, unless one is unknown. Patterns can hold commas, and the others can be lists.
+fn read(query: &str) -> Option<v1::SubscribeRequest> {
+    let (mut filter, mut cursor) = (v1::EventFilter::default(), String::new());
+    for (name, value) in form_urlencoded::parse(query.as_bytes()) {
+        let words = value.split(',').filter(|word| !word.is_empty()).map(String::from);
+        match &*name {
+            "event_types" => filter.event_types.extend(words),
+            "providers" => filter.providers.extend(words),
+            "severities" => filter.severities.extend(words),
+            "phone_patterns" => filter.phone_patterns.extend((!value.is_empty()).then(|| value.to_string())),
+            "cursor" => cursor = value.to_string(),
+            _ => return None,
+        }
+    }
+    Some(v1::SubscribeRequest { filter: Some(filter), cursor })
+}
+
+/// Events, as server-sent events.
+///
+/// Each is a CloudEvent, and its `id` line is its cursor: a browser that comes back with `Last-Event-ID` misses nothing.
+#[utoipa::path(
+    get,
+    path = "/api/v1/dnc/events",
+    operation_id = "subscribe_events",
+    tag = "event",
+    params(
+        ("event_types" = Option<Vec<String>>, Query, description = "Such as `dnc.number.suppressed`. Without any: all but checks."),
+        ("phone_patterns" = Option<Vec<String>>, Query, description = "Regular expressions for the number in E.164."),
+        ("providers" = Option<Vec<String>>, Query, description = "Registries, by name or type."),
+        ("severities" = Option<Vec<String>>, Query, description = "`LOW`, `MEDIUM`, `HIGH` or `CRITICAL`."),
+        ("cursor" = Option<String>, Query, description = "That of the last event that was dealt with. Without it the stream begins now."),
+        ("Last-Event-ID" = Option<String>, Header, description = "The same, and counts before it."),
+        TenantHeader,
+    ),
+    responses(
+        (status = 200, description = "The stream.", body = String, content_type = "text/event-stream"),
+        (status = 409, description = "The cursor is of another cluster, or not all members of this one know events yet."),
+    )
+)]
+async fn subscribe(
+    Shared(state): Shared<State>,
+    Tenant(tenant): Tenant,
+    By(by): By,
+    Authenticated(session): Authenticated,
+    RawQuery(query): RawQuery,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    let mut asked = read(&query.unwrap_or_default()).ok_or_else(|| {
+        Problem::malformed("the parameters are event_types, phone_patterns, providers, severities and cursor")
+    })?;
+    if let Some(last) = headers.get("last-event-id").filter(|last| !last.is_empty()) {
+        asked.cursor = String::from_utf8_lossy(last.as_bytes()).into();
+    }
+    let subscribed = async { Subscriber::new(&state, tenant, (&by, session), "sse")?.stream(&asked).await };
+    let messages = subscribed.await.map_err(Problem::in_parameters)?;
+    // Without an `event` line, so that `onmessage` has them all.
+    let lines =
+        messages.map(|message| Ok::<_, Infallible>(format!("id: {}\ndata: {}\n\n", message.cursor, message.json())));
+    let headers = [(header::CONTENT_TYPE.as_str(), "text/event-stream"), ("x-accel-buffering", "no")];
+    Ok((headers, Body::from_stream(lines)).into_response())
+}
+
+/// How many subscribe on this router, what its limits are, and whether it hears all shards.
+#[utoipa::path(
+    get,
+    path = "/api/v1/dnc/events/info",
+    operation_id = "read_events_info",
+    tag = "event",
+    responses((status = 200, description = "How it stands.", body = v1::EventsInfo))
+)]
+async fn info(Shared(state): Shared<State>, By(by): By) -> Json<v1::EventsInfo> {
+    Json(state.events.info(&by))
+}
