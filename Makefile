@@ -19,7 +19,7 @@ SEED ?= 1
 MINUTES ?= 1
 SEEDS ?= 3
 
-.PHONY: help setup areas build tools demo test api-test client-test test-helm test-dashboards test-chart image compose-up test-image test-kubernetes lint deny bench bench-compare flame bench-growth bench-opt-outs bench-exemptions bench-audit bench-scaling bench-national instructions sim chaos chaos-smoke chaos-mutants nightly ci
+.PHONY: help setup areas build tools demo test api-test client-test test-helm test-dashboards test-chart image compose-up test-image test-kubernetes lint deny bench bench-compare flame bench-growth bench-opt-outs bench-exemptions bench-audit bench-events bench-scaling bench-national instructions sim chaos chaos-smoke chaos-mutants nightly ci
 
 help:        ## say what there is
 	@grep -E '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/:.*## +/\t/' | expand -t 18
@@ -109,6 +109,9 @@ bench-exemptions: tools ## the same for exemptions
 bench-audit: tools ## what the audit log costs, by turns; then ten minutes of recorded checks, a router killed, the archive verified
 	DNC_TESTS_BINARY=$(DNC) $(BENCH) --alone --audited --rounds 5 --seconds 4
 	DNC=$(DNC) MINUTES=10 deploy/bench-audit.sh
+
+bench-events: tools ## 5,000 subscribers: their cost, how soon they hear, and that none misses an event when its router is killed
+	ulimit -n "$$(ulimit -Hn)"; DNC_TESTS_BINARY=$(DNC) $(BENCH) events
 
 bench-scaling: tools ## what a second core, node and router bring, into docs/capacity.md; needs root
 	@deploy/setup.sh --chaos

@@ -235,6 +235,11 @@ def body(path, fields):
         return {**fields, "items": [exemption(fields) for fields in fields["items"]]}
     if path.endswith("/dnc/calls"):
         return {**fields, "calls": [{**call, "called_at": datetime.now(timezone.utc).isoformat()} for call in fields["calls"]]}
+    if path.endswith("/webhooks"):
+        # Nobody listens there.
+        return {"name": "api-test", "url": "http://127.0.0.1:9/events"}
+    if path.endswith("/webhooks/{name}"):
+        return without(fields, "url", "secret")
     if path.endswith("/cache/warm") and "shards" in fields:
         return {**fields, "shards": [shard % SHARDS for shard in fields["shards"]]}
     return entry(fields)

@@ -102,3 +102,24 @@ impl Passage {
         format!("let_pass {registry}")
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stage_heeds_its_share_of_numbers_and_all_of_the_stage_before() {
+        let numbers = (0..10_000).map(|line| PhoneNumber::from_u64(12_015_550_000 + line).expect("a number"));
+        let mut before = Vec::new();
+        for (word, share) in [("shadow", 0), ("1", 100), ("10%", 1_000), ("50", 5_000), ("100", 10_000)] {
+            let stage: Stage = word.parse().expect("a stage");
+            let heeded: Vec<PhoneNumber> = numbers.clone().filter(|number| stage.heeds(*number)).collect();
+            assert!(
+                heeded.len().abs_diff(share) <= share / 5 && before.iter().all(|number| stage.heeds(*number)),
+                "{word}"
+            );
+            before = heeded;
+        }
+        assert_eq!((before.len(), "7".parse::<Stage>()), (10_000, Err(UnknownStage)));
+    }
+}

@@ -231,3 +231,11 @@ DncAuditGap:
 DncAuditUnwitnessed:
   fires: {at: 70m, series: {'dnc_audit_witness_signs{witness="w"}': "0x90"}}
   quiet: {at: 70m, series: {'dnc_audit_witness_signs{witness="w"}': 0x50 1 0x40}}
+
+DncWebhookStuck:
+  fires: {at: 20m, series: {'dnc_webhooks{state="failing"}': 1x9 0x50, 'dnc_webhooks{state="paused"}': 0x9 1x50}}
+  quiet: {at: 20m, series: {'dnc_webhooks{state="failing"}': 1x9 0x50, 'dnc_webhooks{state="paused"}': "0x60"}}
+
+DncInboundRefused:
+  fires: {at: 20m, series: {'dnc_inbound_messages_total{outcome="refused"}': 0x10 1x50}}
+  quiet: {at: 20m, series: {'dnc_inbound_messages_total{outcome="refused"}': "0x60", 'dnc_inbound_messages_total{outcome="opt_out"}': 0+1x60}}

@@ -308,3 +308,30 @@ fn an_exempted_number_is_still_unknown_where_lists_are_stale() {
     let judged = ask("2015550155", &findings, &view(), date(2027, 1, 1));
     assert_eq!(judged.verdict, Verdict::Unknown(Cause::Stale));
 }
+
+#[test]
+fn a_rollout_lets_pass_only_what_is_clear_but_for_its_registries() {
+    use crate::gate::{Passage, passage};
+    let mut view = view();
+    let shadow = "shadow".parse().expect("a stage");
+    // The catalog refuses the last two; the gate does not rely on that.
+    let rollout = [FEDERAL, LITIGATION, INTERNAL].map(|registry| (registry, shadow)).into();
+    view.tenants.insert(Tenant { rollout, ..Tenant::new(DEFAULT_TENANT_ID, "default", Terms::everything()) });
+    let gate = |text: &str, findings: &Findings, view: &View, today| {
+        passage(number(text), &ask(text, findings, view, today), view, &Asker::tenant(DEFAULT_TENANT_ID), on(today))
+    };
+    let federal = Findings { bulk: vec![FEDERAL], ..nothing() };
+    assert_eq!(gate("2015550155", &nothing(), &view, TODAY), Passage::Clear);
+    assert_eq!(gate("2015550155", &federal, &view, TODAY), Passage::LetPass(vec![FEDERAL]));
+    let opted_out = Findings { live: vec![opt_out(INTERNAL, Origin::Company)], ..federal.clone() };
+    for (text, findings, view, today) in [
+        ("2015550155", &Findings { bulk: vec![FEDERAL, LITIGATION], ..nothing() }, &view, TODAY),
+        ("2015550155", &opted_out, &view, TODAY),
+        ("2015550155", &federal, &view, date(2027, 1, 1)),
+        ("2015550155", &federal, &View { unconfirmed: true, ..view.clone() }, TODAY),
+        ("2015550155", &federal, &self::view(), TODAY),
+        ("2125550155", &nothing(), &view, TODAY),
+    ] {
+        assert_eq!(gate(text, findings, view, today), Passage::Stopped, "{findings:?} on {today}");
+    }
+}

@@ -6,6 +6,7 @@ mod bundles;
 mod common;
 mod customers;
 mod erasing;
+mod feed;
 mod journal;
 mod listing;
 mod making;

@@ -8,6 +8,8 @@ use crate::ours::Kind;
 /// What else can be measured.
 #[derive(clap::Subcommand)]
 pub enum Other {
+    /// What thousands of subscribers to events cost, how soon they hear, and that none misses one when its router is killed
+    Events(EventsArgs),
     /// How the cost of a check, memory and imports grow with the numbers, and with the nodes
     Growth(GrowthArgs),
     /// The life of the whole national registry on three replicas: lists, changes, restarts, a lost node
@@ -16,6 +18,14 @@ pub enum Other {
     OptOuts(OptOutsArgs),
     /// What a second core, node and router bring, each process in a network namespace; needs root
     Scaling(ScalingArgs),
+}
+
+/// Who subscribes.
+#[derive(clap::Args)]
+pub struct EventsArgs {
+    /// How many
+    #[arg(long, value_name = "N", default_value_t = 5_000, value_parser = clap::builder::RangedU64ValueParser::<usize>::new().range(1..=5_000))]
+    pub subscribers: usize,
 }
 
 /// How layouts of a cluster are compared.

@@ -7,10 +7,11 @@
 //! clear and with TLS and keys, by turns.
 //!
 //! Start at [`rounds::run`]; `ours`, `redis` and `postgres` each start a system, load it and ask it; `report` writes down what came out.
-//! [`growth`], [`national`], [`opt_outs`] and [`scaling`] measure a cluster alone.
+//! [`events`], [`growth`], [`national`], [`opt_outs`] and [`scaling`] measure a cluster alone.
 
 mod args;
 mod drawn;
+mod events;
 mod growth;
 mod lists;
 mod measure;
@@ -41,6 +42,7 @@ fn main() -> ExitCode {
         runtime.block_on(async {
             match &args.other {
                 None => rounds::run(&args).await,
+                Some(Other::Events(args)) => events::run(args).await,
                 Some(Other::Growth(args)) => growth::run(args).await,
                 Some(Other::National(args)) => national::run(args).await,
                 Some(Other::OptOuts(args)) => opt_outs::run(args).await,

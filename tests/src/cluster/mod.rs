@@ -17,6 +17,7 @@ mod places;
 mod replicas;
 mod roles;
 pub mod secured;
+mod subscriber;
 mod upgrade;
 
 use std::net::SocketAddr;
@@ -35,6 +36,7 @@ pub use self::network::Network;
 pub use self::places::{Loopback, LoopbackWith, Place, Places};
 pub use self::replicas::{ClusterName, ReplicaState};
 pub use self::secured::{Issuing, Securable, Secured};
+pub use self::subscriber::Subscriber;
 pub use self::upgrade::wait_healthy;
 use crate::process::{Process, Role};
 

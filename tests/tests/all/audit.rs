@@ -27,7 +27,7 @@ async fn typed(cluster: &Cluster, line: &str) -> Result<(i32, String)> {
 }
 
 /// The same for one that must end with this code, and say all of this.
-async fn says(cluster: &Cluster, line: &str, code: i32, words: &[&str]) -> Result<String> {
+pub async fn says(cluster: &Cluster, line: &str, code: i32, words: &[&str]) -> Result<String> {
     let (ended, said) = typed(cluster, line).await?;
     ensure!(ended == code && words.iter().all(|word| said.contains(word)), "dnc {line}: {ended}\n{said}");
     Ok(said)

@@ -8,6 +8,7 @@ mod bad_input;
 mod clocks;
 mod coverage;
 mod erase;
+mod events;
 mod guarded;
 mod joining;
 mod kill;

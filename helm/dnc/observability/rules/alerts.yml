@@ -242,3 +242,18 @@ groups:
           summary: a witness does not sign the audit log
           description: "{{ $labels.witness }} cannot be reached, or refuses."
           runbook_url: docs/runbooks/DncAuditUnwitnessed.md
+      - alert: DncWebhookStuck
+        expr: max by (namespace) (dnc_webhooks) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: a webhook delivers nothing
+          description: "At least {{ $value }} webhooks fail or are paused."
+          runbook_url: docs/runbooks/DncWebhookStuck.md
+      - alert: DncInboundRefused
+        expr: sum by (namespace) (increase(dnc_inbound_messages_total{outcome="refused"}[1h])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: STOP messages may be lost
+          description: "About {{ $value | humanize }} requests to inbound webhooks were refused."
+          runbook_url: docs/runbooks/DncInboundRefused.md
