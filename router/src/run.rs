@@ -36,8 +36,6 @@ use crate::telemetry;
 const SHUTDOWN: Duration = Duration::from_secs(5);
 /// Time for what was counted and recorded to be written when the router stops.
 const LAST_COUNTS: Duration = Duration::from_secs(2);
-/// A router that has the archive of the audit log is ready once that is open, or after so long: an upgrade may hold it back.
-const AUDIT_OPENS: Duration = Duration::from_secs(20);
 /// A router that does not answer by then says why; and again after each longer while.
 const NOT_READY_AFTER: Duration = Duration::from_secs(10);
 const NOT_READY_AGAIN: Duration = Duration::from_secs(60);
@@ -166,7 +164,7 @@ async fn run_on(
         background.spawn(keys.follow(serving.clone()));
     }
     background.spawn(say_why_not(cache.clone(), ready.subscribe(), known_at, serving.clone()));
-    background.spawn(tell_ready(cache, state.audit.has_archive(), ready, health, serving.clone()));
+    background.spawn(tell_ready(cache, state.audit.clone(), ready, health, serving.clone()));
 
     servers.spawn(serve_grpc(grpc_listener, tls.clone(), services, state.clone(), serving.clone()));
     let app = rest::router(state.clone(), metrics);
@@ -246,7 +244,7 @@ async fn say_why_not(
 /// Tells whoever started the router, and health, once it can answer; and when it stops, or the cluster has gone on without it.
 async fn tell_ready(
     cache: CatalogCache,
-    archives: bool,
+    audit: dnc_audit::Audit,
     ready: watch::Sender<bool>,
     health: HealthReporter,
     stop: CancellationToken,
@@ -267,11 +265,8 @@ async fn tell_ready(
     if stop.run_until_cancelled(clock::process().is_set()).await.is_none() {
         return;
     }
-    let opens = cache.wait_for(AUDIT_OPENS, |catalog| !archives || catalog.audit.log.is_some());
-    match stop.run_until_cancelled(opens).await {
-        Some(Ok(_)) => {}
-        Some(Err(_)) => warn!("the audit log is not open yet: checks leave no records until it is"),
-        None => return,
+    if stop.run_until_cancelled(audit.wait_open()).await.is_none() {
+        return;
     }
     grpc::report(&health, true).await;
     ready.send_replace(true);

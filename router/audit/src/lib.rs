@@ -29,6 +29,7 @@ mod verify;
 mod words;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use dnc_core::access::Principal;
@@ -58,6 +59,8 @@ pub use self::verify::{Offline, verify_offline};
 pub const LONG: Duration = Duration::from_secs(3_600);
 /// Those of them that run on a router at a time.
 const AT_ONCE: usize = 4;
+/// A router that has the archive is ready once the log is open, or after so long: an upgrade may hold it back.
+const OPENS: Duration = Duration::from_secs(20);
 
 /// The audit log, as one router has it. Clones share it.
 #[derive(Clone)]
@@ -65,6 +68,8 @@ pub struct Audit {
     cluster: SharedCluster,
     recorder: Recorder,
     archiver: Option<Arc<Archiver>>,
+    /// Whether the log was waited for.
+    has_waited: Arc<AtomicBool>,
     slots: Arc<Semaphore>,
     stop: CancellationToken,
 }
@@ -93,7 +98,14 @@ impl Audit {
     /// Of a router that records and has no archive, until `stop`.
     pub fn new(cluster: SharedCluster, options: &AuditOptions, stop: CancellationToken) -> Audit {
         let recorder = Recorder::new(cluster.clone(), options.max_waiting_bytes);
-        Audit { cluster, recorder, archiver: None, slots: Arc::new(Semaphore::new(AT_ONCE)), stop }
+        Audit {
+            cluster,
+            recorder,
+            archiver: None,
+            has_waited: Arc::default(),
+            slots: Arc::new(Semaphore::new(AT_ONCE)),
+            stop,
+        }
     }
 
     /// The same with the archive, if the settings name one. Nothing is asked of it yet: a router answers checks without it.
@@ -123,6 +135,19 @@ impl Audit {
     /// Whether this router has the archive.
     pub fn has_archive(&self) -> bool {
         self.archiver.is_some()
+    }
+
+    /// Waits until the log is open, if this router is to open it.
+    pub async fn wait_open(&self) {
+        if self.has_archive() && self.cluster.wait_for(OPENS, |catalog| catalog.audit.log.is_some()).await.is_err() {
+            tracing::warn!("the audit log is not open yet: checks leave no records until it is");
+        }
+        self.has_waited.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether callers may come: those who came sooner would leave no records.
+    pub fn is_ready(&self) -> bool {
+        !self.has_archive() || self.has_waited.load(Ordering::Relaxed)
     }
 
     /// Archives what waits in the journals, until the router stops.

@@ -133,6 +133,13 @@ impl Attempts {
         retry(policy, attempt, count).await
     }
 
+    /// Begins with the next router from now on; how many there are.
+    pub fn pass_over(&self) -> usize {
+        let count = self.routers.len();
+        self.current.store((self.current.load(Ordering::Relaxed) + 1) % count, Ordering::Relaxed);
+        count
+    }
+
     /// A connection to the first router that says that it can answer.
     pub async fn first_alive(&self, limit: Duration) -> Result<Channel, Status> {
         let count = self.routers.len();

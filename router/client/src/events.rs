@@ -32,7 +32,18 @@ impl Client {
         Ok(Events { stream: self.open(&request).await?, client: self.clone(), request })
     }
 
+    /// On the first router that has room.
     async fn open(&self, request: &v1::SubscribeRequest) -> Result<Streaming<v1::Event>, Status> {
+        let mut turns = 1;
+        loop {
+            match self.try_open(request).await {
+                Err(why) if !is_final(&why) && turns < self.routers.pass_over() => turns += 1,
+                opened => return opened,
+            }
+        }
+    }
+
+    async fn try_open(&self, request: &v1::SubscribeRequest) -> Result<Streaming<v1::Event>, Status> {
         let mut router = EventServiceClient::new(self.routers.first_alive(CONNECT).await?);
         let opened = timeout(WRITES.attempt, router.subscribe(self.named(request.clone()))).await;
         Ok(opened.map_err(|_| Status::unavailable("the router did not answer in time"))??.into_inner())

@@ -20,7 +20,7 @@ pub enum Error {
     )]
     OtherCluster,
     /// Too many subscribers.
-    #[error("this router has as many subscribers as it takes; try another one")]
+    #[error("this router has as many subscribers as it takes, in all or of this tenant; try another one")]
     Full,
     /// It is not known where the feeds end.
     #[error("this router does not know the cluster yet, or a shard does not answer; try again")]

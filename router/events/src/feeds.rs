@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use dnc_core::catalog::Catalog;
 use dnc_core::feed::{FeedPage, Topic, VIOLATIONS_SHARD};
-use dnc_core::ids::ShardId;
+use dnc_core::ids::{ShardId, TenantId};
 use dnc_core::query::{ShardAnswer, ShardQuery};
 use dnc_core::registry::MAX_HISTORY;
 use dnc_read::cluster::SharedCluster;
@@ -64,11 +64,18 @@ impl Feed {
     }
 
     /// What comes behind a place, after waiting so long for anything; without a place, only where it ends. None if it cannot be read now.
-    pub async fn read(self, cluster: &SharedCluster, place: Option<Place>, wait: Duration) -> Option<Page> {
+    /// What is read for one tenant may lack what is of others.
+    pub async fn read(
+        self,
+        cluster: &SharedCluster,
+        place: Option<Place>,
+        wait: Duration,
+        tenant: Option<TenantId>,
+    ) -> Option<Page> {
         let Feed::Shard(shard, topic) = self else {
             let after = place.map(|place| place.after);
             let _ = cluster.wait_for(wait, |catalog| after.is_none_or(|after| 2 * catalog.revision > after)).await;
-            return Some(syncs(&cluster.known().catalog, after));
+            return Some(syncs(&cluster.known().catalog, after, tenant));
         };
         let generation = self.generation(&cluster.known().catalog);
         // Nobody knows from where on a recovered shard differs, so all that it has is read again.
@@ -106,12 +113,14 @@ impl Feed {
 }
 
 /// The events of the syncs behind a place. A revision has two places, for a sync has two events at most.
-fn syncs(catalog: &Catalog, after: Option<u64>) -> Page {
+fn syncs(catalog: &Catalog, after: Option<u64>, tenant: Option<TenantId>) -> Page {
     let after = after.unwrap_or(2 * catalog.revision);
     let (begin, end) =
         (Place { generation: 0, after }, Place { generation: 0, after: after.max(2 * catalog.revision) });
     let mut page = Page { begin, end, ..Page::default() };
-    for registry in catalog.registries.values() {
+    for registry in
+        catalog.registries.values().filter(|it| it.owner.zip(tenant).is_none_or(|(owner, tenant)| owner == tenant))
+    {
         let (history, revisions) = (&registry.sync.history, &registry.sync.revisions);
         if revisions.len() == MAX_HISTORY && 2 * revisions[0] > after {
             page.gap = Some(gap("syncs", "expired"));

@@ -1,7 +1,7 @@
 //! Follows each feed once for all subscribers of a router, and knows how far each of them is.
 //!
 //! A subscriber has no queue. It is at the head of every feed, but for those in which something has come that it may want: there it
-//! keeps a place, and reads on by itself. So events for others cost it nothing, and a slow one holds no memory.
+//! keeps a place, and reads on by itself. So events for others cost it nothing, and a slow one holds one batch.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -14,6 +14,7 @@ use dnc_core::ids::TenantId;
 use dnc_read::cluster::{SharedCluster, can_answer};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, watch};
+use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
@@ -85,6 +86,19 @@ pub struct Seat {
     wake: Arc<Notify>,
     /// The feed that was read last.
     turn: usize,
+    /// A question to its shard. It goes on however often the subscriber turns to something else.
+    reading: JoinSet<Option<Page>>,
+}
+
+/// What a subscriber wants of a page, as far as it takes that at a time.
+fn wanted(mut page: Page, tenant: TenantId, filter: &Filter) -> Page {
+    page.events.retain(|(_, event)| event.is_for(tenant) && filter.takes(event));
+    if page.events.len() > BATCH {
+        page.events.truncate(BATCH);
+        page.end.after = page.events[BATCH - 1].0;
+    }
+    page.events.shrink_to_fit();
+    page
 }
 
 // === impl Hub ===
@@ -99,6 +113,11 @@ impl Hub {
     pub fn health(&self) -> (u32, u32) {
         let rings = &self.state.lock().rings;
         (rings.len() as u32, rings.iter().filter(|ring| ring.is_silent).count() as u32)
+    }
+
+    /// How many subscribers a tenant has.
+    pub fn seats_of(&self, tenant: TenantId) -> usize {
+        self.state.lock().subscribers.values().filter(|one| one.tenant == tenant).count()
     }
 
     /// Takes a subscriber, who wants nothing yet.
@@ -122,7 +141,7 @@ impl Hub {
         let (id, wake) = (self.ids.fetch_add(1, Ordering::Relaxed), Arc::new(Notify::new()));
         let (filter, places, due) = Default::default();
         self.state.lock().subscribers.insert(id, Subscriber { tenant, filter, places, due, wake: Arc::clone(&wake) });
-        Ok(Seat { hub: Arc::clone(self), id, wake, turn: 0 })
+        Ok(Seat { hub: Arc::clone(self), id, wake, turn: 0, reading: JoinSet::new() })
     }
 
     fn feeds(&self) -> &[Feed] {
@@ -133,7 +152,7 @@ impl Hub {
         let mut head = None;
         loop {
             let page = match head {
-                Some(_) => feed.read(&self.cluster, head, WAIT).await,
+                Some(_) => feed.read(&self.cluster, head, WAIT, None).await,
                 None => self.newest(feed, held).await,
             };
             let Some(page) = page else {
@@ -151,11 +170,11 @@ impl Hub {
 
     /// The newest events of a feed: when a router dies, thousands come to another one that lack these.
     async fn newest(&self, feed: Feed, held: usize) -> Option<Page> {
-        let end = feed.read(&self.cluster, None, Duration::ZERO).await?.end;
+        let end = feed.read(&self.cluster, None, Duration::ZERO, None).await?.end;
         let begin = Place { after: end.after.saturating_sub(held as u64), ..end };
         let mut all = Page { begin, end: begin, ..Page::default() };
         while all.end < end {
-            let page = feed.read(&self.cluster, Some(all.end), Duration::ZERO).await?;
+            let page = feed.read(&self.cluster, Some(all.end), Duration::ZERO, None).await?;
             if page.gap.is_some() {
                 // What is held must be whole, and a gap among syncs has no place.
                 (all.begin, all.events) = (page.end, Vec::new());
@@ -238,7 +257,8 @@ impl Seat {
     }
 
     /// Wants these events from now on; or from these places on.
-    pub fn set(&self, filter: Arc<Filter>, places: Option<Vec<Place>>) {
+    pub fn set(&mut self, filter: Arc<Filter>, places: Option<Vec<Place>>) {
+        self.reading = JoinSet::new();
         self.with(|one, _| {
             if let Some(places) = places {
                 one.places = places.into_iter().enumerate().collect();
@@ -248,26 +268,33 @@ impl Seat {
         });
     }
 
-    /// Waits until it can read on in some feed, and reads. The page counts once it is [`Seat::passed`].
+    /// Waits until it can read on in some feed, and reads what it wants. The page counts once it is [`Seat::passed`].
     pub async fn next_page(&mut self) -> (usize, Page) {
         loop {
             tokio::task::coop::consume_budget().await;
-            let Some((at, place, held)) = self.with(|one, rings| self.next_due(one, rings)) else {
+            if let Some(Ok(Some(page))) = self.reading.join_next().await {
+                return (self.turn, page);
+            }
+            let (tenant, filter, due) =
+                self.with(|one, rings| (one.tenant, Arc::clone(&one.filter), self.next_due(one, rings)));
+            let Some((at, place, held)) = due else {
                 self.wake.notified().await;
                 continue;
             };
             self.turn = at;
-            let page = match held {
-                Some(page) => Some(page),
-                None => {
-                    let _turn = self.hub.reads.acquire().await;
-                    self.hub.feeds()[at].read(&self.hub.cluster, Some(place), Duration::ZERO).await
-                }
-            };
-            match page {
-                Some(page) => return (at, page),
-                None => sleep(PAUSE).await,
+            if let Some(page) = held {
+                return (at, wanted(page, tenant, &filter));
             }
+            let hub = Arc::clone(&self.hub);
+            self.reading.spawn(async move {
+                let turn = hub.reads.acquire().await;
+                let page = hub.feeds()[at].read(&hub.cluster, Some(place), Duration::ZERO, Some(tenant)).await;
+                drop(turn);
+                if page.is_none() {
+                    sleep(PAUSE).await;
+                }
+                page.map(|page| wanted(page, tenant, &filter))
+            });
         }
     }
 

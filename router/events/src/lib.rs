@@ -69,6 +69,11 @@ impl Events {
 
     /// A subscription to a tenant's events, which has none until it is [`Subscription::set`].
     pub fn subscribe(&self, tenant: TenantId, by: &Principal) -> Result<Subscription, Error> {
+        // A tenant whose program leaks connections leaves room for the others.
+        let share = (self.options.max_subscribers as usize * 4).div_ceil(5);
+        if self.hub.cluster.known().catalog.tenants.len() > 1 && self.hub.seats_of(tenant) >= share {
+            return Err(Error::Full);
+        }
         let place = Arc::clone(&self.places).try_acquire_owned().map_err(|_| Error::Full)?;
         let may_see_calls = by.role.permissions().contains(&Permission::Compliance);
         let terms = Terms { tenant, may_see_calls, per_minute: Some(self.per_minute(by)), place: Some(place) };

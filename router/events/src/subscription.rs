@@ -8,6 +8,7 @@ use std::time::Duration;
 use dnc_core::ids::TenantId;
 use dnc_proto::v1;
 use dnc_read::cluster::SharedCluster;
+use futures::FutureExt;
 use serde_json::{Value, json};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, sleep_until};
@@ -15,6 +16,7 @@ use tokio::time::{Instant, sleep_until};
 use crate::checks::Listener;
 use crate::cursor::{self, Place};
 use crate::event::{Event, Kind, Message, Severity};
+use crate::feeds::Page;
 use crate::filter::Filter;
 use crate::hub::Seat;
 use crate::{Error, Events, Taps, telemetry};
@@ -140,6 +142,10 @@ impl Subscription {
     /// The next message. Nothing is lost if it is not waited for to the end.
     pub async fn next(&mut self) -> Message {
         loop {
+            // Checks can come faster than they are read, for ever.
+            if self.checks.is_some() && self.batch.is_none() {
+                self.batch = self.seat.next_page().now_or_never().map(Batch::from);
+            }
             let now = Instant::now();
             if let Some(event) = self.durable(now).or_else(|| self.check(now)) {
                 telemetry::sent(event.about.kind.as_str());
@@ -161,11 +167,7 @@ impl Subscription {
             };
             tokio::select! {
                 biased;
-                (feed, page) = self.seat.next_page(), if paced.is_none() => {
-                    let wanted = page.events.into_iter().filter(|(_, event)| event.is_for(self.terms.tenant) && self.filter.takes(event));
-                    let events = page.gap.map(|gap| (page.begin.after, gap)).into_iter().chain(wanted).collect();
-                    self.batch = Some(Batch { feed, events, end: page.end });
-                }
+                page = self.seat.next_page(), if paced.is_none() => self.batch = Some(page.into()),
                 () = more_checks => self.checks_at = Instant::now() + CHECKS,
                 () = sleep_until(until) => {}
             }
@@ -228,6 +230,15 @@ impl Subscription {
 impl Drop for Subscription {
     fn drop(&mut self) {
         telemetry::subscribers(-f64::from(u8::from(self.terms.place.is_some())));
+    }
+}
+
+// === impl Batch ===
+
+impl From<(usize, Page)> for Batch {
+    fn from((feed, page): (usize, Page)) -> Batch {
+        let events = page.gap.map(|gap| (page.begin.after, gap)).into_iter().chain(page.events).collect();
+        Batch { feed, events, end: page.end }
     }
 }
 

@@ -153,6 +153,32 @@ async fn checks_need_the_permission_and_those_that_are_left_out_are_counted() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_opt_out_does_not_wait_behind_checks_that_keep_coming() {
+    let fake = Fake::upgraded();
+    let events = events(&fake, &EventOptions::default());
+    let wanted = json!({ "event_types": ["dnc.check.performed", "dnc.number.suppressed"] });
+    let (mut officer, judged) = (subscribe(&events, Role::Compliance, wanted, "").await, clear("federal"));
+    let checks = (0..100).map(|_| (number("2015550100"), &judged, ""));
+    events.taps().tell(DEFAULT_TENANT_ID, 100, checks, 0, &fake.known().catalog);
+    publish(&fake, DEFAULT_TENANT_ID, 201, 0..1);
+    let mut kinds = Vec::new();
+    for _ in 0..10 {
+        kinds.push(officer.next().await.kind());
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    assert!(kinds.contains(&"dnc.number.suppressed"), "{kinds:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_tenant_leaves_places_to_the_others() {
+    let (fake, by) = (Fake::upgraded(), of_role(Role::Telephony));
+    let (events, other) =
+        (events(&fake, &EventOptions { max_subscribers: 5, ..EventOptions::default() }), fake.tenant("other"));
+    let taken: Vec<_> = (0..5).filter_map(|_| events.subscribe(DEFAULT_TENANT_ID, &by).ok()).collect();
+    assert!(taken.len() == 4 && events.subscribe(other, &by).is_ok());
+}
+
+#[tokio::test(start_paused = true)]
 async fn syncs_tell_of_new_lists_and_of_each_change_in_how_their_source_stands() {
     let fake = Fake::upgraded();
     let mut subscription = subscribe(&events(&fake, &EventOptions::default()), Role::Admin, json!({}), "").await;

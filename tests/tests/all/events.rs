@@ -13,7 +13,7 @@ use dnc_proto::v1;
 use dnc_tests::binary::dnc;
 use dnc_tests::cluster::{Audited, Cluster, Contact, Guarded, Loopback, Place, Places, READY_LIMIT, Size, Victim};
 use dnc_tests::http;
-use dnc_tests::numbers::{Numbers, number};
+use dnc_tests::numbers::Numbers;
 use dnc_tests::wait::until;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
@@ -57,7 +57,7 @@ async fn come_and_go(
     due: &mut BTreeMap<String, Vec<String>>,
 ) -> Result<()> {
     for line in lines {
-        let number = number(301 + line % 20, line % 40).to_string();
+        let number = format!("+1{}555{:04}", 301 + line % 8, line % 40);
         let id = client.add_suppression(addition(&number)).await?.suppression_id;
         let removal =
             v1::RemoveSuppressionRequest { phone_number: number.clone(), reason: "asked".into(), ..Default::default() };
@@ -133,13 +133,13 @@ async fn subscribers_miss_nothing_and_hear_each_number_in_order_while_routers_an
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn who_does_not_read_is_sent_away_and_goes_on_with_its_cursor() -> Result<()> {
-    let cluster = Cluster::start_in(Size { meta: 1, nodes: 1, routers: 1 }, &mut Audited(Loopback, 1)).await?;
+    let cluster = Cluster::start_in(Size { meta: 1, nodes: 3, routers: 1 }, &mut Audited(Loopback, 1)).await?;
     let (client, router) = (Contact::client(&cluster.contacts())?, cluster.routers[0].http);
     let mut slow = cluster.subscriber(json!({}));
     slow.subscribe().await?;
     let mut due = BTreeMap::new();
-    for area in 301..304 {
-        let items: Vec<_> = (0..10_000).map(|line| addition(&number(area, line).to_string())).collect();
+    for area in 302..305 {
+        let items: Vec<_> = (0..10_000).map(|line| addition(&format!("+1{area}555{line:04}"))).collect();
         due.extend(items.iter().map(|item| (item.phone_number.clone(), 0)));
         client.bulk_add_suppressions(v1::BulkAddSuppressionsRequest { items, ..Default::default() }).await?;
     }
@@ -163,7 +163,8 @@ async fn who_does_not_read_is_sent_away_and_goes_on_with_its_cursor() -> Result<
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stop_reaches_a_webhook_whose_router_dies_and_one_that_is_gone_is_paused_until_it_is_resumed() -> Result<()> {
-    let mut cluster = Cluster::start_in(Size { meta: 1, nodes: 1, routers: 2 }, &mut Hooked).await?;
+    let mut cluster = Cluster::start_in(Size { meta: 1, nodes: 3, routers: 2 }, &mut Hooked).await?;
+    cluster.wait_settled().await?;
     let client = Contact::client(&cluster.contacts())?;
     let (listener, status) = (TcpListener::bind("127.0.0.1:0").await?, Arc::new(AtomicU16::new(500)));
     let (url, (taken, mut taking), answers) =
@@ -221,7 +222,7 @@ async fn a_stop_reaches_a_webhook_whose_router_dies_and_one_that_is_gone_is_paus
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_gate_passes_what_is_clear_or_in_shadow_tells_of_all_else_and_closes_when_nothing_is_known() -> Result<()> {
-    let mut cluster = Cluster::start_in(Size { meta: 1, nodes: 1, routers: 2 }, &mut Audited(Loopback, 1)).await?;
+    let mut cluster = Cluster::start_in(Size { meta: 1, nodes: 3, routers: 2 }, &mut Audited(Loopback, 1)).await?;
     let (client, numbers) = (Contact::client(&cluster.contacts())?, Numbers::for_clients(1));
     let [clear, listed, uncovered] =
         [&numbers.clear, &numbers.listed, &numbers.uncovered].map(|some| some[0].to_string());
@@ -288,7 +289,7 @@ async fn the_gate_passes_what_is_clear_or_in_shadow_tells_of_all_else_and_closes
     ensure!(
         matches!(dial(&clear).await, Ok("dialed")) && matches!(dial(&listed).await, Err(Some(Stopped::Refused(_))))
     );
-    cluster.nodes[0].kill9()?;
+    cluster.nodes.iter_mut().try_for_each(|node| node.kill9())?;
     gate(&clear, 403, "UNKNOWN").await?;
     cluster.kill_all()?;
     ensure!(matches!(dial(&clear).await, Err(Some(Stopped::Unchecked(_)))));

@@ -84,7 +84,7 @@ async fn an_archive_that_is_an_older_copy_or_another_folder_is_not_added_to() {
 
     let elsewhere = tempfile::tempdir().expect("a folder");
     let other = router(&desk.fake, elsewhere.path(), "");
-    assert!(matches!(other.verify().await, Err(Error::OtherArchive)));
+    assert!(matches!(other.search(super::READER, Default::default()).await, Err(Error::OtherArchive)));
     other.close(DEFAULT_TENANT_ID).await.expect("closed");
     assert!(other.verify().await.expect("another log is opened").intact);
 }

@@ -2,7 +2,6 @@
 
 use dnc_core::command::ShardRefusal;
 use dnc_core::ids::{RequestId, TenantId};
-use dnc_core::number::PhoneNumber;
 use dnc_core::suppression::MAX_TEXT;
 use dnc_core::webhook::{Direction, Inbound, Provider};
 use dnc_optouts::suppress::{self, Addition};
@@ -14,6 +13,9 @@ use xxhash_rust::xxh3::xxh3_128;
 use super::providers::{Request, Text};
 use super::{Of, Webhooks, stop_words};
 use crate::{Error, telemetry};
+
+/// Most digits of a short code.
+const SHORT_CODE: usize = 6;
 
 // === impl Webhooks ===
 
@@ -51,8 +53,10 @@ impl Webhooks {
     }
 
     async fn take(&self, tenant: TenantId, name: &str, from: &Inbound, message: Text) -> Result<(), Error> {
-        // A short code or a name as the sender is nobody who could be called.
-        if !(message.is_marked || stop_words::is_opt_out(&message.text)) || PhoneNumber::parse(&message.from).is_err() {
+        // A short code or a name is nobody who could be called. Any other sender that is no number is refused below, and so noticed.
+        let is_nobody =
+            !message.from.is_empty() && message.from.bytes().filter(u8::is_ascii_digit).count() <= SHORT_CODE;
+        if !(message.is_marked || stop_words::is_opt_out(&message.text)) || is_nobody {
             telemetry::inbound("other");
             return Ok(());
         }

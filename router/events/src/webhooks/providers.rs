@@ -126,7 +126,8 @@ impl Request<'_> {
                 let from = field("From").ok_or_else(unreadable)?;
                 let message = Text {
                     id: field("MessageSid").unwrap_or_default(),
-                    from: from.strip_prefix("whatsapp:").unwrap_or(&from).into(),
+                    // Other channels than SMS stand before it, as in whatsapp:+12015550100.
+                    from: from.rsplit(':').next().unwrap_or_default().into(),
                     text: field("Body").unwrap_or_default(),
                     is_marked: field("OptOutType").is_some_and(|kind| kind.eq_ignore_ascii_case("stop")),
                 };

@@ -69,7 +69,7 @@ fn only_what_people_have_sent_is_a_text() {
     let texts = |provider, body: &str| Request { headers: &HeaderMap::new(), body: body.as_bytes() }.texts(provider);
     let one =
         |is_marked| Ok(vec![Text { id: "m".into(), from: "+12015550100".into(), text: "no more".into(), is_marked }]);
-    let twilio = "MessageSid=m&From=%2B12015550100&Body=no+more&OptOutType=STOP&SmsStatus=received";
+    let twilio = "MessageSid=m&From=rcs%3A%2B12015550100&Body=no+more&OptOutType=STOP&SmsStatus=received";
     let telnyx = r#"{"data":{"event_type":"message.received","payload":{"id":"m","from":{"phone_number":"+12015550100"},"text":"no more"}}}"#;
     let bandwidth = r#"[{"type":"message-received","message":{"id":"m","from":"+12015550100","text":"no more"}}]"#;
     for (provider, body, is_marked) in

@@ -48,7 +48,7 @@ async fn ready(Shared(state): Shared<State>) -> Result<&'static str, Problem> {
     let known = state.cluster.known();
     match known.too_old {
         Some(too_old) => Err(Problem::too_old(too_old)),
-        None if can_answer(&known.catalog) && state.cluster.knows_time() => Ok("ready\n"),
+        None if can_answer(&known.catalog) && state.cluster.knows_time() && state.audit.is_ready() => Ok("ready\n"),
         None => Err(Problem::not_ready()),
     }
 }
