@@ -108,8 +108,9 @@ def is_told_of_bad_items(case):
 
 
 def leaves_it_out(case):
-    """An empty parameter is as one that is left out."""
-    return not is_positive(case) and isinstance(case.query, dict) and "" in case.query.values()
+    """An empty parameter is as one that is left out, and so is an empty day of an erasure."""
+    days = [case.body.get(day) for day in ("first_day", "last_day")] if isinstance(case.body, dict) else []
+    return not is_positive(case) and ("" in days or isinstance(case.query, dict) and "" in case.query.values())
 
 
 def has_a_header_too_many(case):
@@ -132,9 +133,10 @@ def filter_case(ctx, case):
 @schemathesis.hook
 def filter_failure(ctx, failure, case, response):
     """Nobody answers a look-up where the registries of this test look up: a 503 is the right answer. So is a 422 for a key that was
-    sent with another request."""
+    sent with another request, and a 400 for a source of a registry that happens to be one of opt-outs."""
     is_lookup = response.status_code == 503 and case.operation.path.endswith("/lookup")
-    return not (is_lookup or response.status_code == 422 and b"key-taken" in response.content)
+    is_live = response.status_code == 400 and b"entry by entry, nothing is fetched" in response.content
+    return not (is_lookup or is_live or response.status_code == 422 and b"key-taken" in response.content)
 
 
 # === requests that are changed, because they would rightly be refused ===
