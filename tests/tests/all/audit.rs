@@ -59,6 +59,7 @@ async fn a_call_is_explained_and_proven_without_a_cluster_and_a_witness_knows_an
     cluster.routers[0].set_variable("DNC_AUDIT__WITNESSES", &setting);
     cluster.routers[0].run()?;
     cluster.wait_ready(READY_LIMIT).await?;
+    says(&cluster, "audit verify", 0, &["is intact"]).await?;
     dnc_tests::command::run(
         "cp",
         &[
