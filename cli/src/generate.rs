@@ -71,7 +71,8 @@ struct Written {
 pub fn run(asked: &Generate) -> Result<ExitCode> {
     let begun = Instant::now();
     let list = NationalList::new(asked.seed, asked.numbers).context("read --numbers")?;
-    let bytes = match &asked.out {
+    let out = asked.out.as_ref().filter(|path| !output::takes_stdout(path));
+    let bytes = match out {
         Some(path) => {
             let file = File::create(path).with_context(|| format!("create {}", path.display()))?;
             let (file, bytes) = write(&list, asked, file).with_context(|| format!("write {}", path.display()))?;
@@ -82,7 +83,7 @@ pub fn run(asked: &Generate) -> Result<ExitCode> {
     };
     let written = Written { numbers: list.numbers(), bytes, seconds: begun.elapsed().as_secs_f64() };
     let said = match asked.output {
-        Output::Json => serde_json::to_string(&written)?,
+        Output::Json | Output::Jsonl => serde_json::to_string(&written)?,
         Output::Text => format!(
             "{} numbers, {} bytes, in {:.1} s",
             output::thousands(written.numbers),
@@ -90,7 +91,7 @@ pub fn run(asked: &Generate) -> Result<ExitCode> {
             written.seconds
         ),
     };
-    match asked.out {
+    match out {
         Some(_) => output::line(said)?,
         None => output::note(said),
     }

@@ -9,11 +9,13 @@ mod bench;
 mod cert;
 mod commands;
 mod config;
+mod connection;
 mod dev;
 mod folder;
 mod generate;
 mod health;
 mod listen;
+mod mistyped;
 mod output;
 mod panics;
 mod recorder;
@@ -27,7 +29,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::Context;
-use clap::Parser;
+use clap::FromArgMatches;
 
 use self::args::{Args, Command};
 
@@ -40,13 +42,19 @@ fn main() -> ExitCode {
     #[cfg(feature = "planted-bugs")]
     tell_what_is_planted();
     panics::mask_numbers();
-    let args = Args::parse();
+    let typed = args::grammar().get_matches();
+    let args = Args::from_arg_matches(&typed).unwrap_or_else(|why| why.exit());
     listen::allow_many_files();
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build().context("start the runtime") {
         Ok(runtime) => runtime,
         Err(error) => return output::fail(&error),
     };
-    let done = runtime.block_on(run(args.command));
+    let done = runtime.block_on(async {
+        match run(args.command).await {
+            Err(error) => Err(mistyped::explained(error, &typed).await),
+            done => done,
+        }
+    });
     // Whatever still runs has had its time to stop.
     runtime.shutdown_timeout(Duration::from_secs(1));
     done.unwrap_or_else(|error| output::fail(&error))
@@ -84,10 +92,15 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Erase(asked) => commands::erase::run(asked).await,
         Command::Sync(asked) => commands::sync::run(asked).await,
         Command::Cluster(asked) => commands::cluster::run(asked).await,
+        Command::Top(asked) => commands::cluster::top::run(asked).await,
         Command::Backup(asked) => commands::backup::run(asked).await,
         Command::Cert(asked) => cert::run(asked),
+        Command::Context(asked) => connection::contexts::run(asked),
         Command::Health(asked) => health::run(asked).await,
         Command::Generate(asked) => tokio::task::spawn_blocking(move || generate::run(&asked)).await?,
         Command::Bench(asked) => bench::run(asked).await,
+        Command::Completions(asked) => asked.run(),
+        Command::Man(asked) => asked.run(),
+        Command::Version(asked) => asked.run(),
     }
 }

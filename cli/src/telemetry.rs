@@ -22,11 +22,12 @@ use tracing_subscriber::{EnvFilter, Layer};
 /// The variable that says what is logged, as `level` or `target=level`, separated by commas.
 const FILTER: &str = "DNC_LOG";
 /// What servers log unless told. openraft warns of every message to a peer that is down, for every group, and calls it an
-/// error that a stopped group does not answer; h2 warns of each connection on which callers have given up many calls, and
+/// error that a stopped group does not answer or take heartbeats; h2 warns of each connection on which callers have given up many calls, and
 /// not of whose it is. What an operator needs of that is logged and counted by our own code.
-pub const SERVER: &str = "info,openraft=error,openraft::raft=off,h2=error";
+pub const SERVER: &str = "info,openraft=error,openraft::raft=off,openraft::core::heartbeat=off,h2=error";
 /// What `dnc dev` logs unless told: less, for its terminal. While it starts, voters and nodes look for each other.
-pub const DEV: &str = "warn,openraft=error,openraft::raft=off,h2=error,dnc_meta_client::follow=error";
+pub const DEV: &str =
+    "warn,openraft=error,openraft::raft=off,openraft::core::heartbeat=off,h2=error,dnc_meta_client::follow=error";
 /// Whose spans are traced, whatever is logged: our own, not those of the libraries below.
 const TRACED: [&str; 9] = [
     "dnc_router",

@@ -247,10 +247,30 @@ fn a_router_of_a_cluster_that_runs_in_the_clear_goes_on_in_it_and_a_protected_no
 }
 
 #[test]
-fn without_a_router_a_check_ends_with_an_error_and_never_with_success() {
-    let nobody = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-    let said = refused(&["check", "2015550100", "--router", &format!("http://{nobody}")], &[]);
-    assert!(said.starts_with("error: "), "{said}");
+fn without_a_router_a_command_fails_with_the_address_that_was_tried_and_what_to_do() {
+    let nobody = format!("http://{}", std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap());
+    for command in [["check", "2015550100"], ["registry", "list"]] {
+        let said = refused(&command, &[("DNC_ROUTER", &nobody)]);
+        assert!(said.starts_with(&format!("error: no router at {nobody}: ")) && said.contains("dnc dev"), "{said}");
+    }
+}
+
+#[test]
+fn shells_and_man_are_told_of_all_commands() {
+    for shell in ["bash", "zsh", "fish"] {
+        let script = String::from_utf8(dnc(&["completions", shell], &[]).stdout).unwrap();
+        assert!(script.contains("bulk-add") && script.contains("key-file"), "{shell}");
+    }
+    let folder = tempfile::tempdir().unwrap();
+    assert!(dnc(&["man", "--to", folder.path().to_str().unwrap()], &[]).status.success());
+    let page = std::fs::read_to_string(folder.path().join("dnc-suppress-add.1")).unwrap();
+    assert!(page.contains("dnc suppress add 201"), "{page}");
+}
+
+#[test]
+fn help_keeps_to_the_width_of_a_terminal() {
+    let help = String::from_utf8(dnc(&["import", "--help"], &[("COLUMNS", "70")]).stdout).unwrap();
+    assert!(help.contains("Examples:") && help.lines().all(|line| line.chars().count() <= 70), "{help}");
 }
 
 /// Answers one request with this, and says where.

@@ -59,6 +59,8 @@ pub struct Options {
     /// Sites whose pages may use the REST API in a browser, such as `https://crm.example`. Pages of others change nothing and read
     /// nothing.
     pub allowed_origins: Vec<Origin>,
+    /// Whether the web console is served at `/` of the REST port.
+    pub console: bool,
     /// Folder for the files of an import while it lasts.
     pub spool_dir: PathBuf,
     /// File with the key that providers' keys are encrypted with: 32 bytes, hexadecimal or base64. With an empty name it is
@@ -185,6 +187,7 @@ impl Default for Options {
             header_read_ms: 90_000,
             max_connection_age_s: 1_800,
             allowed_origins: Vec::new(),
+            console: true,
             spool_dir: std::env::temp_dir(),
             secret_key_file: PathBuf::new(),
             authentication: Mode::Off,

@@ -58,7 +58,7 @@ pub fn run(asked: &Generate) -> Result<ExitCode> {
     }
     written.seconds = begun.elapsed().as_secs_f64();
     match asked.output {
-        Output::Json => output::json(&written)?,
+        Output::Json | Output::Jsonl => output::json(&written)?,
         Output::Text => {
             let PopulationArgs { numbers, areas, seed } = &asked.population;
             output::line(format_args!(

@@ -12,7 +12,7 @@ use tokio::task::JoinSet;
 use super::population::Population;
 use super::report::Report;
 use super::{Load, Mode};
-use crate::commands::api_key;
+use crate::connection::Connection;
 
 /// Draws numbers for one worker.
 struct Source {
@@ -31,13 +31,14 @@ pub async fn run(load: &Load) -> Result<Report> {
         Mode::Packed => (Way::Packed(load.bulk_size), load.in_flight),
         Mode::Stream => (Way::Stream(load.in_flight), 1),
     };
+    let connection = Connection::of(&load.caller)?;
     let caller = Caller {
-        ca: load.caller.ca.as_ref().map(CaFile::new),
-        key: api_key(&load.caller)?.map(|key| key.expose().to_owned()),
-        tenant: load.caller.tenant.clone(),
+        ca: connection.ca.as_ref().map(CaFile::new),
+        key: connection.api_key()?.map(|key| key.expose().to_owned()),
+        tenant: connection.tenant.clone(),
     };
     let mut clients = Vec::with_capacity(load.connections);
-    for router in load.caller.router.iter().cycle().take(load.connections) {
+    for router in connection.routers.iter().cycle().take(load.connections) {
         let client = Client::connect(router, &caller, way, Duration::from_millis(load.deadline_ms)).await;
         let client = client.map_err(|status| anyhow!("connect to the router at {router}: {}", status.message()))?;
         clients.push(client);
@@ -55,7 +56,7 @@ pub async fn run(load: &Load) -> Result<Report> {
     while let Some(tally) = workers.join_next().await {
         sum.add(tally.context("a worker ended early")?);
     }
-    Ok(Report::new(load, sum))
+    Ok(Report::new(load, connection.routers, sum))
 }
 
 // === impl Source ===

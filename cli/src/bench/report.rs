@@ -47,13 +47,13 @@ struct Latency {
 
 impl Report {
     /// From what all workers counted.
-    pub fn new(load: &Load, tally: Tally) -> Self {
+    pub fn new(load: &Load, routers: Vec<String>, tally: Tally) -> Self {
         let per_second = |count: u64| (count as f64 / load.seconds as f64 * 10.0).round() / 10.0;
         let us = |ns: f64| (ns / 100.0).round() / 10.0;
         let quantile = |q: f64| us(tally.latency.value_at_quantile(q) as f64);
         Self {
             mode: load.mode,
-            routers: load.caller.router.clone(),
+            routers,
             connections: load.connections,
             in_flight: load.in_flight,
             bulk_size: matches!(load.mode, Mode::Bulk | Mode::Packed).then_some(load.bulk_size),
@@ -81,7 +81,7 @@ impl Report {
 
     /// Prints the figures.
     pub fn print(&self, how: Output) -> Result<()> {
-        if how == Output::Json {
+        if how != Output::Text {
             return output::json(self);
         }
         let Verdicts { clear, listed, unknown, error, false_clear, listed_elsewhere } = self.verdicts;

@@ -87,7 +87,7 @@ pub async fn run(asked: BackupArgs) -> Result<ExitCode> {
             let listed = client(&caller)?.list_backups(ListBackupsRequest { place }).await;
             let listed = listed.map_err(explain).context("list the backups")?;
             match caller.output {
-                Output::Json => output::json(&listed)?,
+                Output::Json | Output::Jsonl => output::list(caller.output, &listed, &listed.backups)?,
                 Output::Text => table(&listed.backups)?,
             }
         }
@@ -106,7 +106,7 @@ pub async fn run(asked: BackupArgs) -> Result<ExitCode> {
         Act::Confirm { caller } => {
             let done = client(&caller)?.confirm_restore().await.map_err(explain).context("confirm the restore")?;
             match caller.output {
-                Output::Json => output::json(&done)?,
+                Output::Json | Output::Jsonl => output::json(&done)?,
                 Output::Text => {
                     output::line(format_args!("numbers can be CLEAR again since revision {}", done.revision))?
                 }
@@ -117,7 +117,7 @@ pub async fn run(asked: BackupArgs) -> Result<ExitCode> {
 }
 
 fn print(done: &BackupResult, what: &str, how: Output) -> Result<()> {
-    if let Output::Json = how {
+    if how != Output::Text {
         return output::json(done);
     }
     let backup = done.backup.clone().unwrap_or_default();

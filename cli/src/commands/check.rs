@@ -199,7 +199,9 @@ impl Outcome {
     fn add(&mut self, asked: &Check, answers: &[CheckResponse]) -> Result<()> {
         self.note(&asked.expect, answers);
         match asked.caller.output {
-            Output::Json => answers.iter().try_for_each(|answer| output::json(&CheckAnswer::of(answer))),
+            Output::Json | Output::Jsonl => {
+                answers.iter().try_for_each(|answer| output::json(&CheckAnswer::of(answer)))
+            }
             Output::Text => {
                 let rows: Vec<Vec<String>> = answers.iter().map(row).collect();
                 output::table(&["NUMBER", "VERDICT", "WHY", "EVIDENCE"], &rows)?;
@@ -227,7 +229,7 @@ fn row(answer: &CheckResponse) -> Vec<String> {
         _ => answer.reasons().map(reason_word).collect::<Vec<_>>().join(", "),
     };
     let evidence: Vec<String> = answer.evidence.iter().filter_map(|one| evidence(answer, one)).collect();
-    vec![answer.phone_number.clone(), verdict_word(answer.verdict()).into(), why, evidence.join("; ")]
+    vec![answer.phone_number.clone(), output::verdict(verdict_word(answer.verdict())), why, evidence.join("; ")]
 }
 
 /// What keeps numbers from being CLEAR and what is to be done about it, each once, with the first number for which it is so.

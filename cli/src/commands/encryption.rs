@@ -32,7 +32,8 @@ pub struct Encryption {
 pub struct Decrypt {
     /// The encrypted export.
     file: PathBuf,
-    /// Where to, for its owner alone. It appears under this name once all of it has been verified.
+    /// Where to, for its owner alone. It appears under this name once all of it has been verified. `-` is standard
+    /// output: what comes there is whole only if the exit code is 0.
     out: PathBuf,
     /// File with keys, one a line. Any of them may be the one.
     #[arg(long, value_name = "KEY_FILE")]
@@ -91,7 +92,9 @@ impl ExportWriter {
         bar.finish_and_clear();
         let Some(path) = self.finish()? else { return Ok(()) };
         match how {
-            Output::Json => output::json(&json!({ "file": path.display().to_string(), "bytes": bytes })),
+            Output::Json | Output::Jsonl => {
+                output::json(&json!({ "file": path.display().to_string(), "bytes": bytes }))
+            }
             Output::Text => output::line(format_args!("{}: {} bytes", path.display(), output::thousands(bytes))),
         }
     }

@@ -27,7 +27,7 @@ pub async fn run(asked: Erase) -> Result<ExitCode> {
     let answer = client(&asked.caller)?.erase_number(request).await;
     let answer = answer.map_err(explain).context("erase the number")?;
     match asked.caller.output {
-        Output::Json => output::json(&answer)?,
+        Output::Json | Output::Jsonl => output::json(&answer)?,
         Output::Text => show(answer)?,
     }
     Ok(ExitCode::SUCCESS)

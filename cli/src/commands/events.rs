@@ -72,7 +72,7 @@ fn show(event: Event, output: Output) -> Result<String> {
     match (event.r#type.as_str(), output) {
         ("dnc.stream.subscribed", _) => output::note("subscribed"),
         ("dnc.stream.bookmark" | "dnc.stream.closing", _) => {}
-        (_, Output::Json) => output::line(&event.json)?,
+        (_, Output::Json | Output::Jsonl) => output::line(&event.json)?,
         (kind, Output::Text) => {
             let json: Value = serde_json::from_str(&event.json).context("read an event")?;
             let fields = json["data"].as_object().into_iter().flatten().filter(|(name, _)| *name != "phone_number");

@@ -106,7 +106,7 @@ pub async fn run(asked: Import) -> Result<ExitCode> {
     }
     let result = result.inspect_err(versions::note_failure).map_err(explain).context("import")?;
     match asked.caller.output {
-        Output::Json => output::json(&result)?,
+        Output::Json | Output::Jsonl => output::json(&result)?,
         Output::Text => text(&result)?,
     }
     Ok(ExitCode::SUCCESS)

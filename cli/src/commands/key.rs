@@ -150,7 +150,7 @@ async fn list(caller: &Caller) -> Result<()> {
     let client = super::client(caller)?;
     let answer = client.list_keys().await.map_err(explain).context("list the keys")?;
     match caller.output {
-        Output::Json => output::json(&answer),
+        Output::Json | Output::Jsonl => output::list(caller.output, &answer, &answer.keys),
         Output::Text => {
             let row = |key: &ApiKey| {
                 let limit = if key.numbers_per_s == 0 { "-".into() } else { key.numbers_per_s.to_string() };
@@ -170,7 +170,7 @@ async fn revoke(id: &str, caller: &Caller) -> Result<()> {
     let client = super::client(caller)?;
     let key = client.revoke_key(id).await.map_err(explain).context("revoke the key")?;
     match caller.output {
-        Output::Json => output::json(&key),
+        Output::Json | Output::Jsonl => output::json(&key),
         Output::Text => output::line(format_args!("key {} ({}) is revoked: no router takes it", key.id, key.name)),
     }
 }
@@ -182,8 +182,8 @@ fn show(made: &CreatedKey, shown: &Shown, caller: &Caller) -> Result<()> {
         write(file, &made.secret).with_context(|| format!("the key is lost; revoke it: dnc key revoke {}", key.id))?;
     }
     match (caller.output, &shown.out) {
-        (Output::Json, Some(_)) => output::json(&key),
-        (Output::Json, None) => output::json(made),
+        (Output::Json | Output::Jsonl, Some(_)) => output::json(&key),
+        (Output::Json | Output::Jsonl, None) => output::json(made),
         (Output::Text, Some(file)) => {
             let file = file.display();
             output::line(format_args!("key {} ({}, {}) of {} is in {file}", key.id, key.name, key.role, of(&key)))
@@ -203,9 +203,10 @@ fn of(key: &ApiKey) -> String {
 /// Writes a key to a new file.
 fn write(path: &Path, key: &str) -> Result<()> {
     let written = || {
-        let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
+        let mut file = output::open(path, OpenOptions::new().write(true).create_new(true).mode(0o600))?;
         writeln!(file, "{key}")?;
-        file.sync_all()
+        // A pipe cannot be synced.
+        if file.metadata()?.is_file() { file.sync_all() } else { Ok(()) }
     };
     written().with_context(|| format!("write the key to {}", path.display()))
 }

@@ -26,40 +26,18 @@ pub mod sync;
 pub mod tenant;
 pub mod versions;
 pub mod webhook;
-mod whole;
+pub mod whole;
 
-use anyhow::{Context, Result, anyhow};
-use dnc_client::{CaFile, Client, Error};
-use dnc_core::access::ApiKey;
+use anyhow::{Result, anyhow};
+use dnc_client::{Client, Error};
 use tonic::Code;
 
 use crate::args::Caller;
-
-/// The variable that holds the caller's API key where no file does.
-const KEY_VARIABLE: &str = "DNC_API_KEY";
+use crate::connection::Connection;
 
 /// A client of the caller's routers, calling for its tenant and with its key.
 fn client(caller: &Caller) -> Result<Client> {
-    let ca = caller.ca.as_ref().map(CaFile::new);
-    let mut client = Client::trusting(&caller.router, ca.as_ref())?;
-    if let Some(tenant) = &caller.tenant {
-        client = client.for_tenant(tenant)?;
-    }
-    if let Some(key) = api_key(caller)? {
-        client = client.with_key(key.expose())?;
-    }
-    Ok(client)
-}
-
-/// The key to call with, if there is one.
-pub fn api_key(caller: &Caller) -> Result<Option<ApiKey>> {
-    if let Some(file) = &caller.key_file {
-        return Ok(dnc_router::read_api_key(file)?);
-    }
-    match std::env::var(KEY_VARIABLE) {
-        Ok(key) if !key.is_empty() => Ok(Some(key.trim().parse().context(KEY_VARIABLE)?)),
-        _ => Ok(None),
-    }
+    Connection::of(caller)?.open()
 }
 
 /// A text that keeps to its cell of a table.

@@ -42,8 +42,9 @@ impl Pages {
             let limit = if self.all { PAGE } else { self.limit };
             let (found, next) = ask(limit, cursor).await.map_err(explain).context("search")?;
             match how {
-                Output::Json => {
-                    output::json(&json!({ what: found, "cursor": Some(&next).filter(|next| !next.is_empty()) }))?
+                Output::Json | Output::Jsonl => {
+                    let page = json!({ what: found, "cursor": Some(&next).filter(|next| !next.is_empty()) });
+                    output::list(how, &page, &found)?;
                 }
                 Output::Text => table(&found)?,
             }
@@ -51,7 +52,7 @@ impl Pages {
                 return Ok(());
             }
             if !self.all {
-                if how == Output::Text {
+                if how != Output::Json {
                     output::note(format_args!("there are more; go on with --cursor {next}"));
                 }
                 return Ok(());

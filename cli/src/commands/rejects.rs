@@ -6,8 +6,13 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 
+use crate::output;
+
 /// Refuses to write over a file that is read, before anything is done.
 pub fn check(path: &Path, read: &[PathBuf]) -> Result<()> {
+    if output::takes_stdout(path) {
+        return Ok(());
+    }
     let Ok(there) = path.canonicalize() else { return Ok(()) };
     let is_read = read.iter().any(|file| file.canonicalize().is_ok_and(|file| file == there));
     ensure!(!is_read, "{} is read: write the rejected lines into another file", path.display());
@@ -16,8 +21,8 @@ pub fn check(path: &Path, read: &[PathBuf]) -> Result<()> {
 
 /// The file, empty.
 pub fn create(path: &Path) -> Result<File> {
-    let options = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path);
-    options.with_context(|| format!("write {}", path.display()))
+    output::open(path, OpenOptions::new().write(true).create(true).truncate(true).mode(0o600))
+        .with_context(|| format!("write {}", path.display()))
 }
 
 #[cfg(test)]

@@ -71,7 +71,7 @@ pub async fn report(asked: Report) -> Result<ExitCode> {
         page.finish()?;
     }
     match asked.caller.output {
-        Output::Json => output::json(&report)?,
+        Output::Json | Output::Jsonl => output::json(&report)?,
         Output::Text => show_report(&report)?,
     }
     Ok(ExitCode::SUCCESS)
@@ -83,7 +83,7 @@ pub async fn stats(asked: StatsArgs) -> Result<ExitCode> {
     let stats =
         super::client(&asked.caller)?.stats(request).await.map_err(explain).context("ask for the statistics")?;
     match asked.caller.output {
-        Output::Json => output::json(&stats)?,
+        Output::Json | Output::Jsonl => output::json(&stats)?,
         Output::Text => show_stats(&stats)?,
     }
     Ok(ExitCode::SUCCESS)

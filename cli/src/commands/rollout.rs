@@ -42,7 +42,10 @@ pub async fn run(asked: RolloutArgs) -> Result<ExitCode> {
     match asked.command {
         Command::Status { days, caller } => {
             let rollout = client(&caller)?.rollout(days).await.map_err(explain).context("ask for the rollout")?;
-            if caller.output == Output::Json { output::json(&rollout) } else { show(&rollout) }
+            match caller.output {
+                Output::Text => show(&rollout),
+                how => output::list(how, &rollout, &rollout.registries),
+            }
         }
         Command::Set { registry, stage, caller } => {
             let set = client(&caller)?.set_rollout(SetRolloutRequest { registry, stage }).await;
@@ -53,7 +56,7 @@ pub async fn run(asked: RolloutArgs) -> Result<ExitCode> {
                 percent => format!("stops only {percent} % of the calls"),
             };
             match caller.output {
-                Output::Json => output::json(&set),
+                Output::Json | Output::Jsonl => output::json(&set),
                 Output::Text => {
                     output::line(format_args!("the gate {what} to numbers that only {} lists", set.registry))
                 }

@@ -94,7 +94,7 @@ async fn add(asked: Add) -> Result<()> {
     };
     let rule = client.add_rule(request).await.map_err(explain).context("add the rule")?;
     match asked.caller.output {
-        Output::Json => output::json(&rule),
+        Output::Json | Output::Jsonl => output::json(&rule),
         Output::Text => {
             output::line(format_args!("rule {} is in force for {}", rule.id, holds_for(&rule)))?;
             match rule.examples.as_slice() {
@@ -110,7 +110,7 @@ async fn list(kind: Option<Kind>, caller: &Caller) -> Result<()> {
     let client = super::client(caller)?;
     let answer = client.list_rules(kind.map_or("", Kind::word)).await.map_err(explain).context("list the rules")?;
     match caller.output {
-        Output::Json => output::json(&answer),
+        Output::Json | Output::Jsonl => output::list(caller.output, &answer, &answer.rules),
         Output::Text => {
             let row = |rule: &Rule| {
                 vec![
@@ -133,7 +133,7 @@ async fn remove(id: &str, caller: &Caller) -> Result<()> {
     let removed = client.remove_rule(id).await.map_err(explain).context("remove the rule")?;
     let rule = removed.rule.unwrap_or_default();
     match caller.output {
-        Output::Json => output::json(&rule),
+        Output::Json | Output::Jsonl => output::json(&rule),
         Output::Text => output::line(format_args!("rule {} ({} {}) is removed", rule.id, rule.r#type, rule.pattern)),
     }
 }

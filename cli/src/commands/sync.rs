@@ -54,7 +54,7 @@ pub async fn run(asked: SyncArgs) -> Result<ExitCode> {
         let registry = asked.registry.context("name the registry whose syncs are to be shown")?;
         let answer = client.list_syncs(&registry, 0).await.map_err(explain).context("show the syncs")?;
         match asked.caller.output {
-            Output::Json => output::json(&answer)?,
+            Output::Json | Output::Jsonl => output::list(asked.caller.output, &answer, &answer.syncs)?,
             Output::Text => history(&answer)?,
         }
         return Ok(ExitCode::SUCCESS);
@@ -79,7 +79,7 @@ pub async fn run(asked: SyncArgs) -> Result<ExitCode> {
         }
     }
     match asked.caller.output {
-        Output::Json => output::json(&answer)?,
+        Output::Json | Output::Jsonl => output::json(&answer)?,
         Output::Text => answer.started.iter().try_for_each(tell)?,
     }
     let done = |started: &StartedSync| match &started.ended {

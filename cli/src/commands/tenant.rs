@@ -98,7 +98,7 @@ async fn list(caller: &Caller) -> Result<()> {
     let client = super::client(caller)?;
     let answer = client.list_tenants().await.map_err(explain).context("list the tenants")?;
     match caller.output {
-        Output::Json => output::json(&answer),
+        Output::Json | Output::Jsonl => output::list(caller.output, &answer, &answer.tenants),
         Output::Text => table(&answer.tenants),
     }
 }
@@ -142,7 +142,7 @@ async fn update(asked: Update) -> Result<()> {
 
 fn tell(tenant: &Tenant, how: Output) -> Result<()> {
     match how {
-        Output::Json => output::json(tenant),
+        Output::Json | Output::Jsonl => output::json(tenant),
         Output::Text => table(std::slice::from_ref(tenant)),
     }
 }

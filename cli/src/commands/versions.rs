@@ -57,7 +57,7 @@ pub async fn run(act: Act) -> Result<ExitCode> {
         Act::Versions { name, caller } => {
             let versions = list(&super::client(&caller)?, name).await?;
             match caller.output {
-                Output::Json => output::json(&versions)?,
+                Output::Json | Output::Jsonl => output::list(caller.output, &versions, &versions.versions)?,
                 Output::Text => table(&versions)?,
             }
         }
@@ -130,7 +130,7 @@ async fn list(client: &Client, registry: String) -> Result<ListVersionsResponse>
 
 fn print(done: &ActivateVersionResponse, how: Output) -> Result<()> {
     match how {
-        Output::Json => output::json(done),
+        Output::Json | Output::Jsonl => output::json(done),
         Output::Text => {
             output::line(format_args!(
                 "{} version {} answers checks from revision {}: {} numbers",

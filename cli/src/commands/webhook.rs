@@ -102,7 +102,7 @@ pub async fn run(asked: WebhookArgs) -> Result<ExitCode> {
         Command::Remove(Which { name, caller }) => {
             client(&caller)?.delete_webhook(name.clone()).await.map_err(explain).context("delete the webhook")?;
             match caller.output {
-                Output::Json => output::json(&serde_json::json!({ "deleted": name })),
+                Output::Json | Output::Jsonl => output::json(&serde_json::json!({ "deleted": name })),
                 Output::Text => output::line(format_args!("webhook {name} is deleted")),
             }
         }
@@ -121,7 +121,7 @@ fn secret(file: &Path) -> Result<String> {
 async fn list(caller: &Caller) -> Result<()> {
     let listed = client(caller)?.webhooks().await.map_err(explain).context("list the webhooks")?;
     match caller.output {
-        Output::Json => output::json(&listed),
+        Output::Json | Output::Jsonl => output::list(caller.output, &listed, &listed.webhooks),
         Output::Text if listed.webhooks.is_empty() => output::line("no webhooks"),
         Output::Text => table(&listed.webhooks),
     }
@@ -155,7 +155,7 @@ impl Which {
     }
 
     fn show(&self, now: CreatedWebhook) -> Result<()> {
-        if self.caller.output == Output::Json {
+        if self.caller.output != Output::Text {
             return output::json(&now);
         }
         table(now.webhook.as_slice())?;

@@ -7,6 +7,8 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result};
 
+use crate::output;
+
 /// An export under way, into a file or to standard output.
 pub enum Whole {
     Stdout,
@@ -16,7 +18,7 @@ pub enum Whole {
 // === impl Whole ===
 
 impl Whole {
-    /// Into this file, or to standard output if there is none.
+    /// Into this file, or to standard output if there is none or it is `-`.
     pub fn create(path: Option<PathBuf>) -> Result<Whole> {
         let Some(path) = path else { return Ok(Whole::Stdout) };
         Whole::with_mode(path, 0o666)
@@ -24,6 +26,9 @@ impl Whole {
 
     /// Into a file with these permissions, less the umask.
     pub fn with_mode(path: PathBuf, mode: u32) -> Result<Whole> {
+        if output::takes_stdout(&path) {
+            return Ok(Whole::Stdout);
+        }
         let part = PathBuf::from(format!("{}.part", path.display()));
         // One that was left behind would keep its permissions. If it cannot be removed, opening says so.
         let _ = std::fs::remove_file(&part);

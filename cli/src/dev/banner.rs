@@ -3,22 +3,23 @@
 use std::net::SocketAddr;
 use std::path::Path;
 
-/// Where clients look when they are not told: no need to tell them then.
-const USUAL_GRPC: &str = "127.0.0.1:7400";
+use crate::connection::USUAL_ROUTER;
 
 /// Addresses, and what to try next. The lines that begin with `gRPC` and `HTTP` are for scripts too: they do not change.
-pub fn text(folder: &Path, grpc: SocketAddr, http: SocketAddr) -> String {
+///
+/// Where commands `go_elsewhere` by a context or a variable, the example must not follow them: it would load its list into that cluster.
+pub fn text(folder: &Path, grpc: SocketAddr, http: SocketAddr, go_elsewhere: bool) -> String {
     let folder = folder.display();
-    let router = match grpc.to_string() {
-        usual if usual == USUAL_GRPC => String::new(),
-        other => format!("  export DNC_ROUTER=http://{other}\n"),
+    let router = match format!("http://{grpc}") {
+        usual if usual == USUAL_ROUTER && !go_elsewhere => String::new(),
+        other => format!("  export DNC_ROUTER={other}\n"),
     };
     format!(
         "\
 ready: three meta voters, three nodes and a router, data in {folder}
 
   gRPC  http://{grpc}
-  HTTP  http://{http}   (also /metrics, /healthz, /readyz)
+  HTTP  http://{http}   (the console for a browser; also /metrics, /healthz, /readyz)
 
 try next:
 {router}  dnc registry list
@@ -39,10 +40,11 @@ mod tests {
 
     #[test]
     fn clients_are_told_where_the_router_is_only_when_they_need_to_be() {
-        let http = "127.0.0.1:7480".parse().unwrap();
-        let usual = text(Path::new("data"), USUAL_GRPC.parse().unwrap(), http);
+        let (grpc, http) = ("127.0.0.1:7400".parse().unwrap(), "127.0.0.1:7480".parse().unwrap());
+        let usual = text(Path::new("data"), grpc, http, false);
         assert!(!usual.contains("DNC_ROUTER"), "{usual}");
-        let other = text(Path::new("data"), "127.0.0.1:9".parse().unwrap(), http);
+        let other = text(Path::new("data"), "127.0.0.1:9".parse().unwrap(), http, false);
+        assert!(text(Path::new("data"), grpc, http, true).contains("DNC_ROUTER=http://127.0.0.1:7400"));
         assert!(other.contains("DNC_ROUTER=http://127.0.0.1:9"), "{other}");
     }
 }

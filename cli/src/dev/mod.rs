@@ -18,6 +18,7 @@ use tracing::warn;
 
 use self::cluster::Cluster;
 use crate::config::Setting;
+use crate::connection::contexts::Contexts;
 use crate::folder::Folder;
 use crate::roles::exposure;
 use crate::roles::serve;
@@ -76,7 +77,9 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
     if let Some(exposed) = exposed {
         warn!("{exposed}");
     }
-    let banner = banner::text(&flags.data_dir, grpc.address, http.address);
+    let go_elsewhere = ["DNC_ROUTER", "DNC_CONTEXT"].iter().any(|name| std::env::var_os(name).is_some())
+        || Contexts::read().map_or(true, |saved| saved.current.is_some());
+    let banner = banner::text(&flags.data_dir, grpc.address, http.address, go_elsewhere);
     output::line("starting three meta voters, three nodes and a router")?;
 
     let work = async {

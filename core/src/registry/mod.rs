@@ -215,7 +215,7 @@ impl Registry {
             RegistryState::Inactive
         } else if self.sync.claim_at(now_ms).is_some() {
             RegistryState::Syncing
-        } else if self.sync.last().is_some_and(|last| last.outcome == Outcome::Failed) {
+        } else if self.sync.is_failing() {
             RegistryState::Error
         } else {
             RegistryState::Active

@@ -108,6 +108,12 @@ impl SyncState {
     pub fn last(&self) -> Option<&SyncRecord> {
         self.history.back()
     }
+
+    /// Whether the last word is a sync that failed. An import that failed has none: whoever began it was told, and it changed nothing.
+    pub fn is_failing(&self) -> bool {
+        let counts = |record: &&SyncRecord| record.trigger != Trigger::Import || record.outcome != Outcome::Failed;
+        self.history.iter().rfind(counts).is_some_and(|last| last.outcome == Outcome::Failed)
+    }
 }
 
 // === impl Trigger, Outcome ===
@@ -132,5 +138,35 @@ impl Outcome {
             Outcome::Failed => "failed",
             Outcome::Held => "held",
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn is_failing(history: &[(Trigger, Outcome)]) -> bool {
+        let record = |&(trigger, outcome)| SyncRecord {
+            sync: 0,
+            trigger,
+            started_ms: 0,
+            completed_ms: 0,
+            outcome,
+            version: None,
+            added: 0,
+            removed: 0,
+            unchanged: 0,
+            message: String::new(),
+        };
+        SyncState { history: history.iter().map(record).collect(), ..SyncState::default() }.is_failing()
+    }
+
+    #[test]
+    fn a_broken_off_import_neither_makes_a_registry_fail_nor_hides_that_its_syncs_do() {
+        let (loaded, broken_off) = ((Trigger::Import, Outcome::Done), (Trigger::Import, Outcome::Failed));
+        let failed = (Trigger::Schedule, Outcome::Failed);
+        assert!(!is_failing(&[loaded, broken_off]) && !is_failing(&[broken_off]));
+        assert!(is_failing(&[failed, broken_off]));
+        assert!(!is_failing(&[failed, loaded]));
     }
 }

@@ -229,14 +229,26 @@ impl MetaClient {
             let mut service = self.service(address)?;
             let answer = timeout(LOOK, service.voters(self.request(VotersRequest {}))).await;
             match answer {
-                Ok(Ok(response)) => Ok(response.into_inner()),
+                Ok(Ok(response)) => Ok((response.into_inner(), self.round_trip_us(address).await)),
                 Ok(Err(status)) => Err(format!("{address}: {}", describe(&status))),
                 Err(_) => Err(format!("{address}: no answer in time")),
             }
         });
         let (told, silent): (Vec<_>, Vec<_>) = join_all(asked).await.into_iter().partition(Result::is_ok);
-        let best = told.into_iter().flatten().max_by_key(|told| (told.leader == told.voter, told.leader > 0));
-        best.ok_or_else(|| silent.into_iter().filter_map(Result::err).collect::<Vec<_>>().join("; "))
+        let round_trips: HashMap<u64, u64> = told.iter().flatten().map(|(told, took)| (told.voter, *took)).collect();
+        let told = told.into_iter().flatten().map(|(told, _)| told);
+        let best = told.max_by_key(|told| (told.leader == told.voter, told.leader > 0));
+        let mut best = best.ok_or_else(|| silent.into_iter().filter_map(Result::err).collect::<Vec<_>>().join("; "))?;
+        for seen in &mut best.voters {
+            seen.round_trip_us = round_trips.get(&seen.voter).copied().unwrap_or(0);
+        }
+        Ok(best)
+    }
+
+    /// How long a voter takes to answer what it need not ask the others for; 0 if it does not.
+    async fn round_trip_us(&self, address: &str) -> u64 {
+        let began = Instant::now();
+        self.said(address).await.map_or(0, |_| u64::try_from(began.elapsed().as_micros()).unwrap_or(u64::MAX))
     }
 
     /// Asks until the leader has decided or the limit has passed.

@@ -57,6 +57,7 @@ impl Service {
                 configured: answer.configured().into_iter().flatten().copied().collect(),
                 now_ms,
                 certificate_ends_ms,
+                round_trip_us: 0,
             })
         };
         let all: BTreeSet<u64> = self.configured().chain(places(members.voters())).collect();

@@ -125,7 +125,7 @@ pub enum Error {
     #[error("{}", describe(.0))]
     Status(Box<Status>),
     /// It is not known whether a write was done.
-    #[error("not confirmed: it may have been done; repeating it with request_id {request_id} is safe: {}", describe(.status))]
+    #[error("not confirmed: it may have been done; repeating it with request_id {request_id} is safe: {}", last_attempt(.status))]
     Unknown {
         /// Names the request.
         request_id: String,
@@ -172,6 +172,12 @@ impl From<Failed> for Error {
 
 fn describe(status: &Status) -> String {
     format!("{}: {}", status.code(), status.message())
+}
+
+/// Why the last attempt failed, without its word that it changed nothing: an earlier one may have.
+fn last_attempt(status: &Status) -> String {
+    let said = describe(status);
+    said.split("; nothing was changed").next().unwrap_or(&said).to_owned()
 }
 
 // === impl Client ===
@@ -364,6 +370,13 @@ mod tests {
     async fn nobody() -> String {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         format!("http://{}", listener.local_addr().expect("bound"))
+    }
+
+    #[test]
+    fn what_may_have_been_done_is_not_said_to_have_changed_nothing() {
+        let status = Status::unavailable("no leader of shard 3 was found in time; nothing was changed, try again");
+        let said = unconfirmed(Failed { status, maybe_done: true }, "7".into()).to_string();
+        assert!(said.contains("may have been done") && said.ends_with("was found in time"), "{said}");
     }
 
     #[tokio::test]

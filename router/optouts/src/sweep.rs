@@ -120,11 +120,15 @@ mod tests {
 
     fn says(node: NodeId, now_ms: u64, due_ms: u64) -> NodeReplicas {
         let replicas = vec![Replica { shard: 0, due_ms, ..Replica::default() }];
-        NodeReplicas { node, result: Ok(ReplicasResponse { node, now_ms, replicas, ..ReplicasResponse::default() }) }
+        NodeReplicas {
+            node,
+            round_trip: None,
+            result: Ok(ReplicasResponse { node, now_ms, replicas, ..ReplicasResponse::default() }),
+        }
     }
 
     fn silent(node: NodeId) -> NodeReplicas {
-        NodeReplicas { node, result: Err("no answer in time".into()) }
+        NodeReplicas { node, round_trip: None, result: Err("no answer in time".into()) }
     }
 
     fn swept(nodes: &[NodeReplicas]) -> Vec<(u32, u64)> {

@@ -154,7 +154,8 @@ async fn who_does_not_read_is_sent_away_and_goes_on_with_its_cursor() -> Result<
     while !due.is_empty() {
         due.remove(timeout(LIMIT, slow.next()).await??["phone_number"].as_str().context("the number beside the type")?);
     }
-    says(&cluster, "audit search --kind changes --limit 1", 0, &["stream_opened", "door=websocket"]).await?;
+    // Records are found in the order in which they were archived, not in that of their times.
+    says(&cluster, "audit search --kind changes --all", 0, &["stream_opened", "door=websocket"]).await?;
 
     let upgrade = [("connection", "upgrade"), ("upgrade", "websocket"), ("origin", "https://other.example")];
     ensure!(http::send(router, "GET", "/ws/dnc", &upgrade, "").await?.json()?["code"] == "foreign-page");

@@ -20,6 +20,7 @@ mod opt_outs;
 mod ordinary;
 mod packed;
 mod privacy;
+mod prompt;
 mod readme;
 mod recover;
 mod released;

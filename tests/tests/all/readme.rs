@@ -33,22 +33,23 @@ fn promised(line: &str) -> Option<&str> {
 }
 
 /// A shell in an empty folder that finds `dnc`.
-struct Shell {
-    folder: TempDir,
+pub struct Shell {
+    pub folder: TempDir,
 }
 
 impl Shell {
-    fn new() -> Result<Shell> {
+    pub fn new() -> Result<Shell> {
         let folder = tempfile::tempdir()?;
         fs::create_dir(folder.path().join("bin"))?;
         symlink(dnc()?, folder.path().join("bin/dnc"))?;
         Ok(Shell { folder })
     }
 
-    async fn run(&self, cluster: &Dev, lines: &str) -> Result<Output> {
+    pub async fn run(&self, cluster: &Dev, lines: &str) -> Result<Output> {
         let path = format!("{}:{}", self.folder.path().join("bin").display(), std::env::var("PATH")?);
         let mut command = Command::new("sh");
         command.args(["-c", lines]).current_dir(self.folder.path()).env("PATH", path);
+        command.env("XDG_CONFIG_HOME", self.folder.path());
         command.env("DNC_ROUTER", format!("http://{}", cluster.grpc())).output().await.context("run a shell")
     }
 }

@@ -61,7 +61,7 @@ pub async fn close(caller: &Caller) -> Result<()> {
 }
 
 fn show(caller: &Caller, status: &AuditStatus) -> Result<()> {
-    if caller.output == Output::Json {
+    if caller.output != Output::Text {
         return output::json(status);
     }
     let log = if status.open { "open" } else { "none is open: give a router audit.place and audit.key_file" };
@@ -101,7 +101,7 @@ impl Policy {
         let now =
             client(&self.caller)?.set_audit_policy(request).await.map_err(explain).context("change the policy")?;
         match self.caller.output {
-            Output::Json => output::json(&now),
+            Output::Json | Output::Jsonl => output::json(&now),
             Output::Text => output::fields(policy(&now)),
         }
     }
@@ -115,7 +115,7 @@ impl Erase {
             [self.first_day, self.last_day].map(|day| day.map(|day| day.to_string()).unwrap_or_default());
         let request = EraseAuditRequest { phone_number: self.number, dry_run: self.dry_run, first_day, last_day };
         let done = client(&self.caller)?.erase_audit(request).await.map_err(explain).context("erase the records")?;
-        if self.caller.output == Output::Json {
+        if self.caller.output != Output::Text {
             return output::json(&done);
         }
         let what = if done.dry_run { "would be erased" } else { "erased" };

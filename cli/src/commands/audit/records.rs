@@ -141,7 +141,9 @@ fn table(records: &[AuditRecord]) -> Result<()> {
         let by = [record.key.as_str(), &record.checked_by].join(" ");
         let cells =
             [&record.id, &record.at, &record.phone_number, &what(record), by.trim(), &record.call_id, &why(record)];
-        cells.map(plain).to_vec()
+        let mut row = cells.map(plain).to_vec();
+        row[3] = row[3].replacen(&record.verdict, &output::verdict(&record.verdict), 1);
+        row
     };
     output::table(
         &["RECORD", "TIME", "NUMBER", "WHAT", "BY", "CALL", "WHY"],
@@ -203,7 +205,7 @@ impl History {
         }
         let records = history(&client(&self.caller)?, &self.times.of(self.number)).await?;
         match self.caller.output {
-            Output::Json => output::json(&json!({ "records": records })),
+            Output::Json | Output::Jsonl => output::list(self.caller.output, &json!({ "records": records }), &records),
             Output::Text => table(&records),
         }
     }
@@ -235,7 +237,7 @@ impl Prove {
         out.write(proved.proof.as_bytes())?;
         let Some(path) = out.finish()? else { return Ok(()) };
         match self.caller.output {
-            Output::Json => output::json(&json!({ "file": path.display().to_string(), "record": id })),
+            Output::Json | Output::Jsonl => output::json(&json!({ "file": path.display().to_string(), "record": id })),
             Output::Text => output::line(format_args!("{}: the proof of record {id}", path.display())),
         }
     }

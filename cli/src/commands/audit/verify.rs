@@ -116,7 +116,7 @@ impl Verify {
 
     fn broken(&self, why: &str) -> Result<ExitCode> {
         match self.caller.output {
-            Output::Json => output::json(&json!({ "holds": false, "why": why })),
+            Output::Json | Output::Jsonl => output::json(&json!({ "holds": false, "why": why })),
             Output::Text => output::line(format_args!("the proof does NOT hold: {why}")),
         }?;
         Ok(ExitCode::from(BROKEN))
@@ -126,7 +126,7 @@ impl Verify {
         let Proven { record, context, outcome, place, block, logged_at, .. } = proven;
         let (record, tenant) =
             (dnc_audit::shown(place, block.shelf.kind, &record, context, outcome), block.shelf.tenant);
-        if self.caller.output == Output::Json {
+        if self.caller.output != Output::Text {
             let all = json!({ "holds": true, "tenant": tenant, "record": record, "logged_at": logged_at, "witnessed": witnessed });
             return output::json(&all);
         }
@@ -162,7 +162,7 @@ impl Verify {
 
     fn show_archive(&self, found: &AuditVerification) -> Result<ExitCode> {
         let code = if found.intact { ExitCode::SUCCESS } else { ExitCode::from(BROKEN) };
-        if self.caller.output == Output::Json {
+        if self.caller.output != Output::Text {
             return output::json(found).map(|()| code);
         }
         output::line(if found.intact { "the archive is intact" } else { "the archive is NOT intact" })?;

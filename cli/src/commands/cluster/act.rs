@@ -96,7 +96,7 @@ pub async fn recommission(node: u64, caller: &Caller) -> Result<()> {
     let client = client(caller)?;
     let node = client.recommission_node(node).await.map_err(explain).context("have the node serve again")?;
     match caller.output {
-        Output::Json => output::json(&node),
+        Output::Json | Output::Jsonl => output::json(&node),
         Output::Text => output::line(format_args!(
             "node {} serves; it holds {} replicas, and takes more by the next plan",
             node.node, node.replicas
@@ -133,7 +133,7 @@ pub async fn replace(old: u64, new: Option<u64>, start: Start) -> Result<ExitCod
 pub async fn replace_voter(voter: u64, caller: &Caller) -> Result<()> {
     let replaced = client(caller)?.replace_voter(voter).await.map_err(explain).context("replace the meta voter")?;
     match caller.output {
-        Output::Json => output::json(&replaced),
+        Output::Json | Output::Jsonl => output::json(&replaced),
         Output::Text => output::line(format_args!(
             "meta voter {voter} begins anew; it votes by itself once it has what the others have decided: dnc cluster status"
         )),
@@ -147,7 +147,7 @@ pub async fn add_voters(voters: &[u64], caller: &Caller) -> Result<()> {
     for voter in voters {
         let added = client.add_voter(*voter).await.map_err(explain).context("add the meta voter")?;
         match caller.output {
-            Output::Json => output::json(&added)?,
+            Output::Json | Output::Jsonl => output::json(&added)?,
             Output::Text => output::line(format_args!(
                 "meta voter {voter} is one of {} now; it votes by itself once it has what the others have decided: dnc cluster status",
                 added.voters
@@ -166,7 +166,7 @@ pub async fn remove_voters(voters: &[u64], caller: &Caller) -> Result<()> {
     for voter in voters {
         let removed = client.remove_voter(*voter).await.map_err(explain).context("remove the meta voter")?;
         match caller.output {
-            Output::Json => output::json(&removed)?,
+            Output::Json | Output::Jsonl => output::json(&removed)?,
             Output::Text => output::line(format_args!(
                 "meta voter {voter} takes no part now, and {} do; take it off the voters' lists (--voters)",
                 removed.voters
@@ -217,7 +217,7 @@ async fn finish(client: &Client, mut started: PlanStarted, start: &Start) -> Res
         started.plan = Some(until_ended(client, plan, &start.waiting).await?);
     }
     match (start.caller.output, &started.plan) {
-        (Output::Json, _) => output::json(&started)?,
+        (Output::Json | Output::Jsonl, _) => output::json(&started)?,
         (Output::Text, Some(plan)) => tell(plan, Output::Text)?,
         (Output::Text, None) => output::line("nothing has to move")?,
     }
@@ -227,14 +227,14 @@ async fn finish(client: &Client, mut started: PlanStarted, start: &Start) -> Res
 async fn retire(client: &Client, node: u64, how: Output) -> Result<()> {
     let retired: NodeRetired = client.retire_node(node).await.map_err(explain).context("retire the node")?;
     match how {
-        Output::Json => output::json(&retired),
+        Output::Json | Output::Jsonl => output::json(&retired),
         Output::Text => output::line(format_args!("node {node} is retired; its id is never given again")),
     }
 }
 
 fn tell(plan: &PlanProgress, how: Output) -> Result<()> {
     match how {
-        Output::Json => output::json(plan),
+        Output::Json | Output::Jsonl => output::json(plan),
         Output::Text => output::line(in_words(plan)),
     }
 }

@@ -40,7 +40,7 @@ pub struct Debug {
 pub async fn run(asked: Debug) -> Result<()> {
     let shown = asked.file.display();
     let caller = client(&asked.caller)?;
-    let file = File::options().write(true).create_new(true).mode(0o600).open(&asked.file);
+    let file = output::open(&asked.file, File::options().write(true).create_new(true).mode(0o600));
     let mut file = file.with_context(|| format!("make {shown}"))?;
     let mut found = gathered(&caller).await;
     hide(&mut found);

@@ -60,7 +60,7 @@ pub async fn run(asked: Join) -> Result<()> {
 }
 
 fn how(how: Output) -> Result<()> {
-    if how == Output::Json {
+    if how != Output::Text {
         return output::json(&json!({ "command": COMMAND }));
     }
     output::line("A node joins by being started with a data folder of its own:\n")?;
@@ -73,7 +73,7 @@ fn how(how: Output) -> Result<()> {
 
 fn joined(node: &ClusterNode, how: Output) -> Result<()> {
     match how {
-        Output::Json => output::json(node),
+        Output::Json | Output::Jsonl => output::json(node),
         Output::Text => output::line(format_args!(
             "node {} at {} has joined, with {} replicas{}",
             node.node,

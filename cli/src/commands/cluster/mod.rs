@@ -9,6 +9,7 @@ mod join;
 mod recover;
 mod show;
 mod text;
+pub mod top;
 mod upgrade;
 mod wait;
 

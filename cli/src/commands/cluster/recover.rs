@@ -51,7 +51,7 @@ pub async fn run(asked: Recover) -> Result<()> {
     let told = asked.caller.output;
     if !asked.break_promises {
         return match told {
-            Output::Json => output::json(&preview),
+            Output::Json | Output::Jsonl => output::json(&preview),
             Output::Text => {
                 show(&preview)?;
                 if preview.confirm.is_empty() {
@@ -74,7 +74,7 @@ pub async fn run(asked: Recover) -> Result<()> {
     let request = RecoverShardsRequest { shards, gone, why: asked.why, request_id: asked.request_id };
     let done = client.recover_shards(request).await.map_err(explain).context("recover the shards")?;
     match told {
-        Output::Json => output::json(&done),
+        Output::Json | Output::Jsonl => output::json(&done),
         Output::Text => {
             output::line(in_words(&done))?;
             output::line(

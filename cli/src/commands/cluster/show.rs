@@ -7,7 +7,7 @@ use dnc_proto::v1::explain_request::What;
 use dnc_proto::v1::{
     ClusterMember, ClusterNode, ClusterReplica, ClusterShard, ClusterStatus, PlanPreview, PlanProgress,
 };
-use dnc_proto::v1::{NodeEffect, PreviewPlanRequest, ReplicaMove};
+use dnc_proto::v1::{ClusterProblem, NodeEffect, PreviewPlanRequest, ReplicaMove};
 use jiff::Timestamp;
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
@@ -20,12 +20,16 @@ use crate::output::{self, thousands};
 
 /// Exit code of a cluster that is not healthy.
 const NOT_HEALTHY: u8 = 1;
+/// The columns of [`node_row`].
+pub const NODE_HEAD: &[&str] = &["NODE", "ADDRESS", "ZONE", "DUTY", "REPLICAS", "LEADS", "COMING", "SIZE", "ANSWERS"];
+/// The columns of [`shard_row`].
+pub const SHARD_HEAD: &[&str] = &["SHARD", "REPLICAS", "MAY FAIL", "SIZE", "NUMBERS", "SUPPRESSIONS", "MOVES"];
 
 /// Everything on one screen.
 pub async fn status(caller: &Caller) -> Result<ExitCode> {
     let status = client(caller)?.cluster_status().await.map_err(explain).context("ask for the status")?;
     match caller.output {
-        Output::Json => output::json(&status)?,
+        Output::Json | Output::Jsonl => output::json(&status)?,
         Output::Text => screen(&status)?,
     }
     Ok(if status.healthy { ExitCode::SUCCESS } else { ExitCode::from(NOT_HEALTHY) })
@@ -35,7 +39,7 @@ pub async fn status(caller: &Caller) -> Result<ExitCode> {
 pub async fn nodes(caller: &Caller) -> Result<()> {
     let answer = client(caller)?.list_nodes().await.map_err(explain).context("list the nodes")?;
     match caller.output {
-        Output::Json => output::json(&answer),
+        Output::Json | Output::Jsonl => output::list(caller.output, &answer, &answer.nodes),
         Output::Text => node_table(&answer.nodes),
     }
 }
@@ -44,10 +48,10 @@ pub async fn nodes(caller: &Caller) -> Result<()> {
 pub async fn shards(caller: &Caller) -> Result<()> {
     let answer = client(caller)?.list_shards().await.map_err(explain).context("list the shards")?;
     match caller.output {
-        Output::Json => output::json(&answer),
+        Output::Json | Output::Jsonl => output::list(caller.output, &answer, &answer.shards),
         Output::Text => {
             let rows: Vec<_> = answer.shards.iter().map(shard_row).collect();
-            output::table(&["SHARD", "REPLICAS", "MAY FAIL", "SIZE", "NUMBERS", "SUPPRESSIONS", "MOVES"], &rows)
+            output::table(SHARD_HEAD, &rows)
         }
     }
 }
@@ -62,7 +66,7 @@ pub async fn plan(asked: Plan) -> Result<()> {
     };
     let plan = client(&asked.caller)?.preview_plan(request).await.map_err(explain).context("plan")?;
     match asked.caller.output {
-        Output::Json => output::json(&plan),
+        Output::Json | Output::Jsonl => output::json(&plan),
         Output::Text => preview(&plan),
     }
 }
@@ -78,7 +82,7 @@ pub async fn history(waiting: &Waiting, caller: &Caller) -> Result<ExitCode> {
     }
     let answer = client.plan_history().await.map_err(explain).context("show the plans")?;
     match caller.output {
-        Output::Json => output::json(&answer)?,
+        Output::Json | Output::Jsonl => output::list(caller.output, &answer, &answer.plans)?,
         Output::Text => {
             let rows: Vec<_> = answer.plans.iter().map(plan_row).collect();
             output::table(&["BEGUN", "ENDED", "STATE", "MOVES", "WHY", "PLAN"], &rows)?;
@@ -91,7 +95,7 @@ pub async fn history(waiting: &Waiting, caller: &Caller) -> Result<ExitCode> {
 /// What something is doing, and what to do about it.
 pub async fn why(what: &[String], caller: &Caller) -> Result<()> {
     let told = client(caller)?.explain(named(what)?).await.map_err(explain).context("explain")?;
-    if caller.output == Output::Json {
+    if caller.output != Output::Text {
         return output::json(&told);
     }
     output::line(format_args!("{}: {}", told.subject, told.state))?;
@@ -118,27 +122,35 @@ fn named(what: &[String]) -> Result<What> {
     }
 }
 
-fn screen(status: &ClusterStatus) -> Result<()> {
+/// Healthy or not, and what may fail.
+pub fn headline(status: &ClusterStatus) -> String {
     let state = if status.healthy { "healthy" } else { "NOT HEALTHY" };
-    let may_fail = match status.failures_tolerated {
-        0 => "no node may fail now".into(),
-        1 => "any one node may fail now".into(),
-        some => format!("any {some} nodes may fail now"),
-    };
-    output::line(format_args!("{state}; {may_fail}"))?;
-    for problem in &status.problems {
-        output::line(format_args!("  {}: {}", problem.severity, problem.what))?;
-        output::line(format_args!("    -> {}", problem.advice))?;
+    match status.failures_tolerated {
+        0 => format!("{state}; no node may fail now"),
+        1 => format!("{state}; any one node may fail now"),
+        some => format!("{state}; any {some} nodes may fail now"),
     }
-    let ClusterStatus { shards, shards_led, shards_under_replicated, shards_without_majority, .. } = status;
-    output::line(format_args!(
-        "\n{shards} shards: {shards_led} with a leader, {shards_under_replicated} under-replicated, \
+}
+
+/// A line for what is so, and one for what to do.
+pub fn problem(problem: &ClusterProblem) -> [String; 2] {
+    [format!("  {}: {}", problem.severity, problem.what), format!("    -> {}", problem.advice)]
+}
+
+/// A line for the shards, and one for the moves.
+pub fn counts(status: &ClusterStatus) -> [String; 2] {
+    let ClusterStatus { shards, shards_led, shards_under_replicated, shards_without_majority, plan, .. } = status;
+    let shards = format!(
+        "{shards} shards: {shards_led} with a leader, {shards_under_replicated} under-replicated, \
          {shards_without_majority} without a majority"
-    ))?;
-    match &status.plan {
-        Some(plan) => output::line(format_args!("moves: {}\n", act::in_words(plan)))?,
-        None => output::line("no moves\n")?,
-    }
+    );
+    [shards, plan.as_ref().map_or_else(|| "no moves".into(), |plan| format!("moves: {}", act::in_words(plan)))]
+}
+
+fn screen(status: &ClusterStatus) -> Result<()> {
+    output::line(headline(status))?;
+    status.problems.iter().flat_map(problem).try_for_each(output::line)?;
+    output::line(format_args!("\n{}\n", counts(status).join("\n")))?;
     node_table(&status.nodes)?;
     output::line("")?;
     upgrade::member_table(&status.members)?;
@@ -159,26 +171,28 @@ fn first_to_end(members: &[ClusterMember]) -> Option<(String, Date)> {
 }
 
 fn node_table(nodes: &[ClusterNode]) -> Result<()> {
-    let row = |node: &ClusterNode| {
-        let answers =
-            if node.answers { "yes".into() } else { format!("no: {}", plain(node.error.as_deref().unwrap_or(""))) };
-        vec![
-            node.node.to_string(),
-            plain(&node.address),
-            plain(&node.zone),
-            node.duty.clone(),
-            node.replicas.to_string(),
-            node.leaders.to_string(),
-            node.incoming.to_string(),
-            text::size(node.bytes),
-            answers,
-        ]
-    };
-    let rows: Vec<_> = nodes.iter().map(row).collect();
-    output::table(&["NODE", "ADDRESS", "ZONE", "DUTY", "REPLICAS", "LEADS", "COMING", "SIZE", "ANSWERS"], &rows)
+    output::table(NODE_HEAD, &nodes.iter().map(node_row).collect::<Vec<_>>())
 }
 
-fn shard_row(shard: &ClusterShard) -> Vec<String> {
+/// A node in a table.
+pub fn node_row(node: &ClusterNode) -> Vec<String> {
+    let answers =
+        if node.answers { "yes".into() } else { format!("no: {}", plain(node.error.as_deref().unwrap_or(""))) };
+    vec![
+        node.node.to_string(),
+        plain(&node.address),
+        plain(&node.zone),
+        node.duty.clone(),
+        node.replicas.to_string(),
+        node.leaders.to_string(),
+        node.incoming.to_string(),
+        text::size(node.bytes),
+        answers,
+    ]
+}
+
+/// A shard in a table.
+pub fn shard_row(shard: &ClusterShard) -> Vec<String> {
     // The usual is left out, so that what is not stands out.
     let replica = |replica: &ClusterReplica| match replica.state.as_str() {
         "follower" => replica.node.to_string(),

@@ -27,7 +27,7 @@ pub async fn run(asked: Upgrade) -> Result<()> {
         false => client.upgrade().await.map_err(explain).context("ask what runs")?,
     };
     match asked.caller.output {
-        Output::Json => output::json(&upgrade),
+        Output::Json | Output::Jsonl => output::json(&upgrade),
         Output::Text => screen(&upgrade),
     }
 }

@@ -152,7 +152,9 @@ impl Import {
     fn tell(&self, rows: &[Row], left_out: &LeftOut, doubt: Option<String>) -> Result<ExitCode> {
         let (exemptions, ending) = (rows.len() as u64, left_out.count());
         match self.caller.output {
-            Output::Json => output::json(&json!({ "exemptions": exemptions, "would_end": ending, "doubt": doubt }))?,
+            Output::Json | Output::Jsonl => {
+                output::json(&json!({ "exemptions": exemptions, "would_end": ending, "doubt": doubt }))?
+            }
             Output::Text => {
                 let shown = output::thousands;
                 output::line(format_args!("{} exemptions, {} would end", shown(exemptions), shown(ending)))?;
@@ -195,7 +197,7 @@ impl Tally {
     }
 
     fn print(&self, how: Output, rows: u64, ended: u64) -> Result<()> {
-        if how == Output::Json {
+        if how != Output::Text {
             let shown = self.shown.iter().map(|(line, why)| json!({ "line": line, "error": why }));
             return output::json(&json!({
                 "exemptions": rows, "exempted": self.exempted, "older": self.older, "refused": self.refused,

@@ -170,7 +170,7 @@ async fn grant(asked: Grant) -> Result<()> {
     let granted = client(&asked.caller)?.grant_exemption(request).await;
     let granted = granted.map_err(explain).context("grant the exemption")?;
     match asked.caller.output {
-        Output::Json => output::json(&granted),
+        Output::Json | Output::Jsonl => output::json(&granted),
         Output::Text => output::line(format_args!(
             "{} is exempt for {} of {}, exemption {}",
             granted.phone_number, granted.ground, granted.since, granted.exemption_id
@@ -190,7 +190,7 @@ async fn revoke(asked: Revoke) -> Result<()> {
     let answer = answer.map_err(explain).context("revoke the exemption")?;
     let (revoked, number) = (answer.revoked, answer.phone_number);
     match asked.caller.output {
-        Output::Json => output::json(&json!({ "revoked": revoked, "phone_number": number })),
+        Output::Json | Output::Jsonl => output::json(&json!({ "revoked": revoked, "phone_number": number })),
         Output::Text if revoked == 0 => output::line(format_args!(
             "{number} had no such exemption, and a file that comes later brings none for the time until now"
         )),
@@ -207,7 +207,11 @@ async fn list(asked: List) -> Result<()> {
     let answer = answer.map_err(explain).context("list the exemptions")?;
     let found = answer.exemptions;
     match asked.caller.output {
-        Output::Json => output::json(&json!({ "phone_number": answer.phone_number, "exemptions": found })),
+        Output::Json | Output::Jsonl => output::list(
+            asked.caller.output,
+            &json!({ "phone_number": answer.phone_number, "exemptions": found }),
+            &found,
+        ),
         Output::Text if found.is_empty() => output::line(format_args!("{} has no exemption", answer.phone_number)),
         Output::Text => table(&found),
     }

@@ -116,7 +116,9 @@ impl Export {
         pages(&client, self.of.question(), page).await.context("the export is not whole")?;
         let Some(path) = out.finish()? else { return Ok(ExitCode::SUCCESS) };
         match self.caller.output {
-            Output::Json => output::json(&json!({ "file": path.display().to_string(), "exemptions": count }))?,
+            Output::Json | Output::Jsonl => {
+                output::json(&json!({ "file": path.display().to_string(), "exemptions": count }))?
+            }
             Output::Text => {
                 output::line(format_args!("{}: {} exemptions", path.display(), output::thousands(count)))?;
             }

@@ -27,7 +27,7 @@ pub async fn run(asked: Lookup) -> Result<ExitCode> {
     let client = super::super::client(&asked.caller)?;
     let answer = client.lookup(&asked.registry, &asked.number).await.map_err(explain).context("look the number up")?;
     match asked.caller.output {
-        Output::Json => output::json(&answer)?,
+        Output::Json | Output::Jsonl => output::json(&answer)?,
         Output::Text => {
             let origin = if answer.origin_listed { "listed" } else { "not listed" };
             let here = answer.here.replace('_', " ");

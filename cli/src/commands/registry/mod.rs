@@ -115,7 +115,7 @@ async fn list(caller: &Caller) -> Result<()> {
     let client = super::client(caller)?;
     let answer = client.list_registries().await.map_err(explain).context("list the registries")?;
     match caller.output {
-        Output::Json => output::json(&answer),
+        Output::Json | Output::Jsonl => output::list(caller.output, &answer, &answer.registries),
         Output::Text => table::all(&answer.registries),
     }
 }
@@ -158,7 +158,7 @@ async fn update(asked: Update) -> Result<()> {
 /// One line about a registry that was changed.
 fn tell(registry: &Registry, how: Output) -> Result<()> {
     match how {
-        Output::Json => output::json(registry),
+        Output::Json | Output::Jsonl => output::json(registry),
         Output::Text => {
             table::all(std::slice::from_ref(registry))?;
             registry.notes.iter().for_each(output::note);
@@ -170,7 +170,7 @@ fn tell(registry: &Registry, how: Output) -> Result<()> {
 /// All about a registry.
 fn show(registry: &Registry, how: Output) -> Result<()> {
     match how {
-        Output::Json => output::json(registry),
+        Output::Json | Output::Jsonl => output::json(registry),
         Output::Text => table::whole(registry),
     }
 }

@@ -102,7 +102,7 @@ impl Import {
         bar.finish_and_clear();
         let done = done.map_err(explain).context("import")?;
         match self.caller.output {
-            Output::Json => {
+            Output::Json | Output::Jsonl => {
                 let lines = done.refused_lines.iter().map(|line| json!({ "line": line.line, "error": line.error }));
                 output::json(&json!({
                     "entries": done.entries, "added": done.added, "unchanged": done.unchanged, "ended": done.ended,

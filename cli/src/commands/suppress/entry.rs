@@ -155,7 +155,7 @@ impl Add {
         let (id, number, registry) = (answer.suppression_id, answer.phone_number, answer.registry);
         let ended = answer.exemptions_ended;
         match self.caller.output {
-            Output::Json => output::json(
+            Output::Json | Output::Jsonl => output::json(
                 &json!({ "suppression_id": id, "phone_number": number, "registry": registry, "exemptions_ended": ended }),
             ),
             Output::Text => output::line(format_args!("{number} is listed in {registry}, entry {id}")),
@@ -186,7 +186,7 @@ impl Remove {
         let (removed, kept) = (answer.removed, answer.kept);
         let (number, registry) = (answer.phone_number, answer.registry);
         match self.caller.output {
-            Output::Json => output::json(
+            Output::Json | Output::Jsonl => output::json(
                 &json!({ "removed": removed, "kept": kept, "phone_number": number, "registry": registry }),
             )?,
             Output::Text if removed == 0 && kept == 0 => {
@@ -214,7 +214,7 @@ impl Verify {
         let answer = answer.map_err(explain).context("verify the suppression")?;
         let (verified, number, registry) = (answer.verified, answer.phone_number, answer.registry);
         match self.caller.output {
-            Output::Json => output::json(&json!({
+            Output::Json | Output::Jsonl => output::json(&json!({
                 "verified": verified, "phone_number": number, "registry": registry,
                 "last_verified_at": answer.last_verified_at,
             })),

@@ -92,7 +92,7 @@ impl Tally {
 
     /// Prints it all; `numbers` is how many the file has, if that is known.
     pub fn print(&self, deed: BulkOperation, how: Output, base: Uuid, numbers: Option<u64>) -> Result<()> {
-        if how == Output::Json {
+        if how != Output::Text {
             let open =
                 self.open.iter().map(|(line, word, error)| json!({ "line": line, "outcome": word, "error": error }));
             return output::json(&json!({

@@ -46,7 +46,7 @@ impl Stand {
                 replica(shard.0, *node, voters[0], voters)
             });
             let response = wire::ReplicasResponse { node: *node, replicas: replicas.collect(), ..Default::default() };
-            NodeReplicas { node: *node, result: Ok(response) }
+            NodeReplicas { node: *node, round_trip: None, result: Ok(response) }
         });
         Self { nodes: nodes.collect() }
     }

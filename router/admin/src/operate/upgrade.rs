@@ -2,6 +2,8 @@
 //!
 //! The feature level is raised by the voter that leads the others (`dnc_meta`); operators only hold it back.
 
+use std::time::Duration;
+
 use dnc_core::catalog::{Catalog, Change, Duty};
 use dnc_core::release::next_level;
 use dnc_proto::internal::{self as wire, VotersResponse};
@@ -39,27 +41,28 @@ pub fn members(
     nodes: &[NodeReplicas],
 ) -> Vec<v1::ClusterMember> {
     let member = |role: &str, id, address: &str, runs: wire::Release, certificate_ends_ms: u64| {
-        let wire::Release { version, level } = runs;
+        let (role, address, wire::Release { version, level }) = (role.into(), address.into(), runs);
         let certificate_ends_at = at(certificate_ends_ms);
-        v1::ClusterMember { role: role.into(), id, address: address.into(), version, level, certificate_ends_at }
+        v1::ClusterMember { role, id, address, version, level, certificate_ends_at, round_trip_ms: None }
     };
-    let said = |node| nodes.iter().find(|said| said.node == node).and_then(|said| said.result.as_ref().ok());
+    let timed = |member, took: Option<Duration>| v1::ClusterMember {
+        round_trip_ms: took.map(|took| took.as_micros() as f64 / 1e3),
+        ..member
+    };
     let nodes = catalog.nodes.values().filter(|node| catalog.duty(node.id) != Duty::Lost).map(|node| {
         let runs = wire::Release { version: node.runs.version.clone(), level: node.runs.level };
-        member(
-            "node",
-            Some(node.id),
-            &node.addresses.service,
-            runs,
-            said(node.id).map_or(0, |said| said.certificate_ends_ms),
-        )
+        let asked = nodes.iter().find(|asked| asked.node == node.id);
+        let ends_ms = asked.and_then(|asked| asked.result.as_ref().ok()).map_or(0, |said| said.certificate_ends_ms);
+        let member = member("node", Some(node.id), &node.addresses.service, runs, ends_ms);
+        timed(member, asked.and_then(|asked| asked.round_trip))
     });
     let told = voters.as_ref().ok();
     let voters = told.iter().flat_map(|told| told.members());
     let routers = told.iter().flat_map(|told| &told.routers);
     let voters = voters.map(|voter| {
         let runs = voter.runs.clone().unwrap_or_default();
-        member("voter", Some(voter.voter), &voter.address, runs, voter.certificate_ends_ms)
+        let took = (voter.round_trip_us > 0).then(|| Duration::from_micros(voter.round_trip_us));
+        timed(member("voter", Some(voter.voter), &voter.address, runs, voter.certificate_ends_ms), took)
     });
     let routers = routers.map(|router| {
         member("router", None, &router.address, router.runs.clone().unwrap_or_default(), router.certificate_ends_ms)

@@ -224,8 +224,8 @@ async fn filters_are_told_by_node_and_shard_and_a_silent_node_is_named() {
     };
     let response = ReplicasResponse { node: 1, replicas: vec![replica(0), replica(3)], ..Default::default() };
     fake.stand(vec![
-        NodeReplicas { node: 1, result: Ok(response) },
-        NodeReplicas { node: 2, result: Err("no answer in time".into()) },
+        NodeReplicas { node: 1, round_trip: None, result: Ok(response) },
+        NodeReplicas { node: 2, round_trip: None, result: Err("no answer in time".into()) },
     ]);
     let filters = reports(&fake).filters().await;
     let total = filters.total.expect("summed");

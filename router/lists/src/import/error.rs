@@ -105,7 +105,7 @@ pub enum Error {
     #[error("{0}; nothing was changed")]
     Refused(Refusal),
     /// A shard did not take its part.
-    #[error("{0}; nothing was changed, load it again")]
+    #[error("{}; nothing was changed, load it again", unstaged(.0))]
     Write(#[from] WriteError),
     /// A shard refused its part.
     #[error("shard {shard} refused its part: {why}; nothing was changed")]
@@ -237,6 +237,14 @@ impl Failure for Error {
     }
 }
 
+/// Why a part was not staged. That it may have been after all is nothing to the caller: its version never answers checks.
+fn unstaged(why: &WriteError) -> String {
+    match why {
+        WriteError::Unknown(shard) => format!("shard {shard} did not answer in time"),
+        why => why.to_string(),
+    }
+}
+
 /// An error and what it comes from, as one sentence.
 fn chain(error: &ListFileError) -> String {
     let mut text = error.to_string();
@@ -270,4 +278,15 @@ fn remedies(objections: &[Objection]) -> String {
     let text = remedies.join("; ");
     let mut letters = text.chars();
     letters.next().map_or_else(String::new, |first| first.to_uppercase().chain(letters).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_part_that_may_have_been_staged_is_an_import_that_changed_nothing() {
+        let said = Error::from(WriteError::Unknown(ShardId(3))).to_string();
+        assert_eq!(said, "shard 3 did not answer in time; nothing was changed, load it again");
+    }
 }

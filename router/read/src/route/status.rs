@@ -35,6 +35,8 @@ pub struct NodeReplicas {
     pub node: NodeId,
     /// What it says; or why it did not answer.
     pub result: Result<wire::ReplicasResponse, String>,
+    /// How long it took to answer, if it did.
+    pub round_trip: Option<Duration>,
 }
 
 /// What one node read into memory.
@@ -71,11 +73,17 @@ impl ShardClient {
     /// Asks all nodes of the catalog that have an address how their replicas stand.
     pub async fn replicas(&self, deadline: Instant) -> Vec<NodeReplicas> {
         let limit = deadline.saturating_duration_since(Instant::now()).min(ATTEMPT);
-        let ask = async |mut client: NodeServiceClient<NodeChannel>, request| client.replicas(request).await;
+        let ask = async |mut client: NodeServiceClient<NodeChannel>, request| {
+            let began = Instant::now();
+            Ok(client.replicas(request).await?.map(|said| (said, began.elapsed())))
+        };
         let message = wire::ReplicasRequest { checksums: false };
-        let asked =
-            self.ask_all(self.joined(), message, limit, ask, |response: &wire::ReplicasResponse| response.node).await;
-        asked.into_iter().map(|(node, result)| NodeReplicas { node, result }).collect()
+        let asked = self.ask_all(self.joined(), message, limit, ask, |(said, _)| said.node).await;
+        let told = |(node, answer): (_, Result<(_, Duration), _>)| {
+            let round_trip = answer.as_ref().ok().map(|(_, took)| *took);
+            NodeReplicas { node, result: answer.map(|(said, _)| said), round_trip }
+        };
+        asked.into_iter().map(told).collect()
     }
 
     /// Has all nodes of the shard map read what checks read into memory; of these shards, or all if there are none.

@@ -71,6 +71,7 @@ pub fn clocks_of_nodes<const N: usize>(clocks: [Option<u64>; N]) -> Vec<NodeRepl
         .zip(clocks)
         .map(|(node, clock)| NodeReplicas {
             node,
+            round_trip: None,
             result: clock.map(|now_ms| answer(node, now_ms)).ok_or_else(|| "no answer in time".into()),
         })
         .collect()

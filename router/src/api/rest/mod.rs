@@ -1,5 +1,5 @@
 //! The REST form of the API, under `/api/v1/dnc`, that of the operators under `/api/v1/cluster`, and the process's own pages: `/metrics`,
-//! `/healthz`, `/readyz`. [`openapi`] describes all of it, and says how a handler gets into the
+//! `/healthz`, `/readyz`, the [`console`]. [`openapi`] describes the API, and says how a handler gets into the
 //! description.
 //!
 //! Reads JSON, calls the rooms above, writes JSON. Whatever goes wrong, a path that does not exist
@@ -17,6 +17,7 @@ mod cluster;
 mod cluster_plans;
 mod cluster_recovery;
 mod cluster_upgrade;
+mod console;
 mod erase;
 mod events;
 mod exemptions;
@@ -74,8 +75,9 @@ pub fn router(state: State, metrics: Metrics) -> Router {
         .layer(middleware::from_fn_with_state(state.clone(), authenticate::authenticate));
     let app = browser::guarded(app, state.clone()).layer(middleware::from_fn_with_state(state, frame::frame));
     let app = browser::with_cors(app, &options.allowed_origins);
+    let console = if options.console { console::routes() } else { Router::new() };
     // People and programs put a slash behind a path, or leave it out.
-    Router::new().fallback_service(NormalizePath::trim_trailing_slash(app))
+    console.fallback_service(NormalizePath::trim_trailing_slash(app))
 }
 
 /// What is answered at once, within the time that any request has.

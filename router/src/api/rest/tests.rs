@@ -214,7 +214,7 @@ async fn every_bad_request_is_a_problem_of_its_own() {
         (get("/api/v1/dnc/check/%ff"), 400, "malformed-request"),
         (get("/api/v1/dnc/check/2015550100?colour=red"), 400, "malformed-request"),
         (get("/api/v1/dnc/nothing"), 404, "not-found"),
-        (get("/"), 404, "not-found"),
+        (get("/console/nothing.js"), 404, "not-found"),
         (get(bulk), 405, "wrong-method"),
         (delete(check), 405, "wrong-method"),
         (get("/api/v1/dnc/suppression/2015550100"), 405, "wrong-method"),

@@ -45,3 +45,29 @@ async fn a_packed_body_is_refused_and_says_so() {
     let problem = expect_problem(&fake, Request::from_parts(parts, body), StatusCode::UNSUPPORTED_MEDIA_TYPE).await;
     assert!(problem["detail"].as_str().is_some_and(|why| why.contains("Content-Encoding")), "{problem}");
 }
+
+#[tokio::test]
+async fn the_console_comes_with_its_policy_compressed_and_only_when_it_has_changed() {
+    let fake = Fake::founded();
+    let with = |name, value| Request::get("/").header(name, value).body(Body::empty()).expect("a request");
+    let page = send(&fake, get("/")).await;
+    assert_eq!(page.headers()["content-type"], "text/html; charset=utf-8");
+    assert!(
+        page.headers()["content-security-policy"].as_bytes().starts_with(b"default-src 'none'; script-src 'self';")
+    );
+    let again = send(&fake, with("if-none-match", page.headers()["etag"].clone())).await;
+    assert_eq!(again.status(), StatusCode::NOT_MODIFIED);
+
+    let gzipped = send(&fake, with("accept-encoding", HeaderValue::from_static("br, gzip"))).await;
+    assert_eq!(gzipped.headers()["content-encoding"], "gzip");
+    let gzipped = to_bytes(gzipped.into_body(), 1 << 20).await.expect("a body");
+    let unpacked = std::io::read_to_string(flate2::read::GzDecoder::new(&gzipped[..])).expect("gzip");
+    assert_eq!(to_bytes(page.into_body(), 1 << 20).await.expect("a body"), unpacked);
+}
+
+#[tokio::test]
+async fn the_console_can_be_turned_off() {
+    let options = Arc::new(Options { console: false, ..Options::default() });
+    let app = router(State::new(Fake::founded().shared(), options, CancellationToken::new()), Arc::new(String::new));
+    assert_eq!(app.oneshot(get("/")).await.expect("infallible").status(), StatusCode::NOT_FOUND);
+}

@@ -20,7 +20,7 @@ fn four() -> Fake {
     };
     let said = |node| {
         let response = ReplicasResponse { node, replicas: replicas(node), ..ReplicasResponse::default() };
-        NodeReplicas { node, result: Ok(response) }
+        NodeReplicas { node, round_trip: None, result: Ok(response) }
     };
     fake.stand((1..=4).map(said).collect());
     fake
@@ -145,7 +145,11 @@ fn left(node: u64, answering: &[u64]) -> NodeReplicas {
     let last = Some(dnc_proto::internal::LogPosition { term: 2, index: 7 });
     let replicas = shards.map(|shard| Replica { shard, last, ..Replica::default() }).collect();
     let response = ReplicasResponse { node, replicas, ..ReplicasResponse::default() };
-    NodeReplicas { node, result: answering.contains(&node).then_some(response).ok_or_else(|| "no answer".to_owned()) }
+    NodeReplicas {
+        node,
+        round_trip: None,
+        result: answering.contains(&node).then_some(response).ok_or_else(|| "no answer".to_owned()),
+    }
 }
 
 #[tokio::test]

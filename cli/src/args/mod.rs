@@ -1,16 +1,24 @@
 //! What can be typed.
 
+mod examples;
+pub mod manual;
+
 use std::path::PathBuf;
 
-use clap::{Parser, Subcommand, ValueEnum};
+use clap::{CommandFactory, Parser, Subcommand, ValueEnum};
 
 /// A distributed Do-Not-Call lookup cluster.
 #[derive(Parser)]
-#[command(name = "dnc", version, about, max_term_width = 100)]
+#[command(name = "dnc", version, max_term_width = 100)]
 pub struct Args {
     /// What to do.
     #[command(subcommand)]
     pub command: Command,
+}
+
+/// All commands and flags, with their help.
+pub fn grammar() -> clap::Command {
+    examples::added(Args::command())
 }
 
 /// The commands: servers first, then callers.
@@ -72,10 +80,14 @@ pub enum Command {
     ///
     /// Exit code 0: done, or healthy. 1: not healthy, or a plan that was waited for was cancelled. 2: not done.
     Cluster(crate::commands::cluster::ClusterArgs),
+    /// Show the cluster live: health, checks, nodes, shards, moves.
+    Top(crate::commands::cluster::top::Top),
     /// Make, list, verify and restore backups: all that a cluster holds, in a folder or in object storage.
     Backup(crate::commands::backup::BackupArgs),
     /// Make the certificates by which processes of a cluster know each other, and show them.
     Cert(crate::cert::CertArgs),
+    /// Save connections to clusters under names, and choose one.
+    Context(crate::connection::contexts::ContextArgs),
     /// Ask a process whether it is ready, as a container's health check does.
     ///
     /// Exit code 0: it is. 1: it is not. 2: it does not answer.
@@ -84,20 +96,23 @@ pub enum Command {
     Generate(crate::generate::Generate),
     /// Put load on routers and measure, or generate lists to load before.
     Bench(crate::bench::BenchArgs),
+    /// Print the script by which a shell completes commands and flags.
+    Completions(manual::Completions),
+    /// Write the man pages.
+    Man(manual::Man),
+    /// Show the release and the feature level of this program. Those of a cluster: `dnc cluster upgrade`.
+    Version(manual::Version),
 }
 
 /// Where a command's routers are, and how it prints.
 #[derive(clap::Args, Clone)]
 pub struct Caller {
-    /// Routers to ask; the next one is tried when one fails.
-    #[arg(
-        long,
-        value_name = "URL",
-        env = "DNC_ROUTER",
-        default_value = "http://127.0.0.1:7400",
-        value_delimiter = ','
-    )]
+    /// Routers to ask; the next one is tried when one fails. Unless given, those of the context in use, or http://127.0.0.1:7400.
+    #[arg(long, value_name = "URL", env = "DNC_ROUTER", value_delimiter = ',')]
     pub router: Vec<String>,
+    /// A saved connection (`dnc context`), in the place of routers.
+    #[arg(long, value_name = "NAME", env = "DNC_CONTEXT")]
+    pub context: Option<String>,
     /// File with the CA that the certificates of routers at https://host:port are signed by.
     #[arg(long, value_name = "FILE", env = "DNC_CA")]
     pub ca: Option<PathBuf>,
@@ -107,7 +122,7 @@ pub struct Caller {
     /// File with the API key to call with. Without it, the variable DNC_API_KEY may hold the key.
     #[arg(long, value_name = "FILE", env = "DNC_KEY_FILE")]
     pub key_file: Option<PathBuf>,
-    /// How to print the answer. With `json`, one object a line.
+    /// How to print the answer.
     #[arg(short, long, value_enum, default_value_t = Output::Text)]
     pub output: Output,
 }
@@ -117,6 +132,8 @@ pub struct Caller {
 pub enum Output {
     /// For people.
     Text,
-    /// For programs.
+    /// For programs: each answer as one line of JSON.
     Json,
+    /// The same, but a list as one line for each of its items.
+    Jsonl,
 }

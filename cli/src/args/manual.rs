@@ -1,0 +1,79 @@
+//! What `dnc` says of itself: completions for shells, man pages, its version.
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use anyhow::{Context, Result};
+use clap_complete::Shell;
+use dnc_core::release::{LEVEL, VERSION};
+use serde_json::json;
+
+use super::{Output, grammar};
+use crate::output;
+
+/// Arguments of `dnc completions`.
+#[derive(clap::Args)]
+pub struct Completions {
+    /// The shell that is to read them.
+    shell: Shell,
+}
+
+/// Arguments of `dnc man`.
+#[derive(clap::Args)]
+pub struct Man {
+    /// Write a page for each command into this folder. Without it, the page of `dnc` goes to standard output.
+    #[arg(long, value_name = "DIR")]
+    to: Option<PathBuf>,
+}
+
+/// Arguments of `dnc version`.
+#[derive(clap::Args)]
+pub struct Version {
+    /// How to print it.
+    #[arg(short, long, value_enum, default_value_t = Output::Text)]
+    output: Output,
+}
+
+// === impl Completions ===
+
+impl Completions {
+    /// Prints the script.
+    pub fn run(&self) -> Result<ExitCode> {
+        // The generator panics when a reader has gone.
+        let mut script = Vec::new();
+        clap_complete::generate(self.shell, &mut grammar(), "dnc", &mut script);
+        output::line(String::from_utf8(script)?.trim_end()).map(|()| ExitCode::SUCCESS)
+    }
+}
+
+// === impl Man ===
+
+impl Man {
+    /// Writes the pages.
+    pub fn run(&self) -> Result<ExitCode> {
+        match &self.to {
+            Some(folder) => std::fs::create_dir_all(folder)
+                .and_then(|()| clap_mangen::generate_to(grammar(), folder))
+                .with_context(|| format!("write the pages into {}", folder.display()))?,
+            None => {
+                let mut page = Vec::new();
+                clap_mangen::Man::new(grammar()).render(&mut page)?;
+                output::line(String::from_utf8(page)?.trim_end())?;
+            }
+        }
+        Ok(ExitCode::SUCCESS)
+    }
+}
+
+// === impl Version ===
+
+impl Version {
+    /// Prints the release, and the feature level, which decides whether it can join a cluster.
+    pub fn run(&self) -> Result<ExitCode> {
+        match self.output {
+            Output::Text => output::line(format_args!("dnc {VERSION}, feature level {LEVEL}")),
+            Output::Json | Output::Jsonl => output::json(&json!({ "version": VERSION, "level": LEVEL })),
+        }?;
+        Ok(ExitCode::SUCCESS)
+    }
+}

@@ -1,0 +1,86 @@
+//! Where a command's routers are and who it calls as: from flags and variables, or from a saved context.
+
+pub mod contexts;
+mod probe;
+
+use std::path::PathBuf;
+
+use anyhow::{Context, Result, ensure};
+use dnc_client::{CaFile, Client};
+use dnc_core::access::ApiKey;
+use serde::{Deserialize, Serialize};
+
+use self::contexts::Contexts;
+use crate::args::Caller;
+
+/// Where the router of `dnc dev` listens, and so where commands look unless they are told.
+pub const USUAL_ROUTER: &str = "http://127.0.0.1:7400";
+/// The variable that holds the caller's API key where no file does.
+const KEY_VARIABLE: &str = "DNC_API_KEY";
+
+/// Routers, and who calls them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Connection {
+    /// One at least, in the order in which they are tried.
+    pub routers: Vec<String>,
+    /// File with the CA of their certificates.
+    pub ca: Option<PathBuf>,
+    /// The tenant to call for.
+    pub tenant: Option<String>,
+    /// File with the API key. A context never holds the key itself.
+    pub key_file: Option<PathBuf>,
+}
+
+// === impl Connection ===
+
+impl Connection {
+    /// The connection that a command is told to use.
+    pub fn of(caller: &Caller) -> Result<Connection> {
+        let Caller { router, ca, tenant, key_file, context, .. } = caller.clone();
+        let told = Connection { routers: router, ca, tenant, key_file };
+        // A context's key and tenant are for its own routers alone.
+        if !told.routers.is_empty() {
+            ensure!(context.is_none(), "both a context and a router (--router, DNC_ROUTER) are named: leave one out");
+            return Ok(told);
+        }
+        let usual = || Connection { routers: vec![USUAL_ROUTER.into()], ..Connection::default() };
+        let saved = Contexts::read()?.chosen(context.as_deref())?.unwrap_or_else(usual);
+        Ok(Connection {
+            routers: saved.routers,
+            ca: told.ca.or(saved.ca),
+            tenant: told.tenant.or(saved.tenant),
+            key_file: told.key_file.or(saved.key_file),
+        })
+    }
+
+    /// A client of its routers, once one of them is seen to be there.
+    pub fn open(&self) -> Result<Client> {
+        let client = self.client()?;
+        probe::any_router(&self.routers, self.ca.is_some())?;
+        Ok(client)
+    }
+
+    /// The key to call with, if there is one.
+    pub fn api_key(&self) -> Result<Option<ApiKey>> {
+        if let Some(file) = &self.key_file {
+            return Ok(dnc_router::read_api_key(file)?);
+        }
+        match std::env::var(KEY_VARIABLE) {
+            Ok(key) if !key.is_empty() => Ok(Some(key.trim().parse().context(KEY_VARIABLE)?)),
+            _ => Ok(None),
+        }
+    }
+
+    fn client(&self) -> Result<Client> {
+        let ca = self.ca.as_ref().map(CaFile::new);
+        let mut client = Client::trusting(&self.routers, ca.as_ref())?;
+        if let Some(tenant) = &self.tenant {
+            client = client.for_tenant(tenant)?;
+        }
+        if let Some(key) = self.api_key()? {
+            client = client.with_key(key.expose())?;
+        }
+        Ok(client)
+    }
+}
