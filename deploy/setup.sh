@@ -9,6 +9,9 @@
 #   deploy/setup.sh --chaos  also what only the chaos suite needs: ip and nft
 #   deploy/setup.sh --count  also what counts instructions: valgrind
 #   deploy/setup.sh --flame  also what draws where time goes: perf, and inferno from the crates
+#   deploy/setup.sh --deb    also what makes the Debian package: dpkg's tools, and cargo-deb from the crates, into the target folder
+#   deploy/setup.sh --test-deb  also what tries the package: mmdebstrap, systemd-nspawn, curl
+#   deploy/setup.sh --console   also what tests of the console need: Chromium, Node.js, npm
 set -euo pipefail
 
 # Whether a file of one of these names exists.
@@ -65,6 +68,27 @@ if [ "${1:-}" = --chaos ]; then
     command -v nft >/dev/null || missing+=(nftables)
 fi
 
+# What makes the Debian package.
+if [ "${1:-}" = --deb ]; then
+    command -v dpkg-shlibdeps >/dev/null || missing+=(dpkg-dev)
+    command -v strip >/dev/null || missing+=(binutils)
+    command -v xz >/dev/null || missing+=(xz-utils)
+fi
+
+# A clean Debian, and what boots it as a container.
+if [ "${1:-}" = --test-deb ]; then
+    command -v mmdebstrap >/dev/null || missing+=(mmdebstrap)
+    command -v systemd-nspawn >/dev/null || missing+=(systemd-container)
+    command -v curl >/dev/null || missing+=(curl)
+fi
+
+# The console is tested in a real browser.
+if [ "${1:-}" = --console ]; then
+    command -v chromium >/dev/null || missing+=(chromium)
+    command -v node >/dev/null || missing+=(nodejs)
+    command -v npm >/dev/null || missing+=(npm)
+fi
+
 if ! command -v cargo >/dev/null; then
     echo "cargo is missing: install Rust from https://rustup.rs, then run this again" >&2
     exit 1
@@ -72,7 +96,19 @@ fi
 if [ "${1:-}" = --flame ] && ! command -v inferno-flamegraph >/dev/null; then
     cargo install --quiet --locked inferno
 fi
+
+# It only copies files into an archive, so it is built without optimisation and without compressors of its own.
+cargo_deb() {
+    local version=3.8.0 root="${CARGO_TARGET_DIR:-$(dirname "$0")/../target}/cargo-deb"
+    if [ "$("$root/bin/cargo-deb" --version 2>/dev/null)" != "cargo-deb $version" ]; then
+        echo "building cargo-deb $version, once"
+        cargo install --quiet --locked --force --debug --config profile.dev.debug=false --config profile.dev.incremental=false \
+            --no-default-features --root "$root" --version "$version" cargo-deb
+    fi
+}
+
 if [ ${#missing[@]} -eq 0 ]; then
+    if [ "${1:-}" = --deb ]; then cargo_deb; fi
     exit 0
 fi
 
@@ -91,3 +127,5 @@ fi
 echo "installing: ${missing[*]}"
 "${sudo[@]}" apt-get update -q
 DEBIAN_FRONTEND=noninteractive "${sudo[@]}" apt-get install -q -y --no-install-recommends "${missing[@]}"
+# Only now, for it needs a linker.
+if [ "${1:-}" = --deb ]; then cargo_deb; fi

@@ -1,0 +1,98 @@
+#!/usr/bin/env bash
+# Makes the Debian package from a binary that was built on this machine, and prints its path. What the package holds, and where, is in
+# cli/Cargo.toml; this prepares the files that are derived from others.
+#
+#   DNC     the binary (found in the target folder)
+#   OUT     the folder for the package (debian in the target folder)
+#   FAST=1  gzip instead of xz: a larger package in a fraction of the time
+set -euo pipefail
+umask 022
+DNC="${DNC:+$(realpath "$DNC")}"
+OUT="${OUT:+$(realpath -m "$OUT")}"
+cd "$(dirname "$0")/../.."
+
+target="$(realpath -m "${CARGO_TARGET_DIR:-target}")"
+DNC="${DNC:-$target/release/dnc}"
+OUT="${OUT:-$target/debian}"
+deploy/setup.sh --deb >&2
+
+version="$(sed -n '/^\[workspace.package\]/,/^$/s/^version = "\(.*\)"$/\1/p' Cargo.toml)"
+if [ "$("$DNC" --version | awk 'NR == 1 { print $2 }')" != "$version" ]; then
+    echo "$DNC is not of release $version, as these sources are: build it anew" >&2
+    exit 1
+fi
+# The same binary and commit give the same package.
+SOURCE_DATE_EPOCH="${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || date +%s)}"
+export SOURCE_DATE_EPOCH
+
+# cargo-deb reads what is named target/release/... from the target folder that it is given.
+work="$(mktemp -d)"
+trap 'rm -rf "$work"' EXIT
+stage="$work/release"
+mkdir -p "$stage"/{completions,doc,etc,man,units} "$OUT"
+
+strip --strip-unneeded --remove-section=.comment --remove-section=.note -o "$stage/dnc" "$DNC"
+for shell in bash zsh fish; do "$DNC" completions "$shell" >"$stage/completions/$shell"; done
+"$DNC" man --to "$stage/man" >/dev/null
+gzip -9n "$stage"/man/*.1
+
+for unit in deploy/debian/units/*.service; do
+    sed -e '/^@SANDBOX@$/{r deploy/debian/units/sandbox' -e 'd}' "$unit" >"$stage/units/${unit##*/}"
+done
+
+# settings ROLE PATTERN LINE...: the documented settings of a role, with each line that matches a pattern replaced.
+settings() {
+    local file="$stage/etc/$1.toml"
+    sed 's|(docs/|(/usr/share/doc/dnc/docs/|' "deploy/$1.toml" >"$file"
+    shift
+    while [ $# -gt 0 ]; do
+        if [ "$(grep -c "$1" "$file")" != 1 ]; then
+            echo "deploy/${file##*/} has not exactly one line like $1" >&2
+            exit 1
+        fi
+        sed -i "s|$1.*|$2|" "$file"
+        shift 2
+    done
+}
+# The examples of ids and hosts become comments: a role that nobody has set up calls nobody, and three voters are not all voter 1.
+settings meta '^# data_dir = ' 'data_dir = "/var/lib/dnc/meta"' '^id = ' '# For example: &' '^voters = ' '# For example: &'
+settings node '^# data_dir = ' 'data_dir = "/var/lib/dnc/node"' '^meta = ' '# For example: &'
+settings router '^# spool_dir = ' 'spool_dir = "/var/lib/dnc/router"' '^meta = ' '# For example: &'
+
+cp -r README.md docs "$stage/doc/"
+gzip -9n <CHANGELOG.md >"$stage/doc/changelog.gz"
+gzip -9n >"$stage/doc/changelog.Debian.gz" <<END
+dnc ($version-1) unstable; urgency=medium
+
+  * Release $version. What is new in it is in changelog.gz.
+
+ -- $(sed -n 's/^maintainer = "\(.*\)"$/\1/p' cli/Cargo.toml)  $(date -u -R -d "@$SOURCE_DATE_EPOCH")
+END
+
+# Most licences of what is linked ask that their text goes with the binary. Each text is given once.
+third_party() {
+    local crates name release licence file sum
+    local -A first
+    crates="$(cargo tree --quiet --locked --package dnc-cli --edges normal,no-proc-macro --prefix none --format '{p} {l}' |
+        sed -e '/ (\//d' -e 's/ (\*)$//' | LC_ALL=C sort -u)"
+    while read -r name release licence; do
+        printf '\n======== %s %s: %s\n' "$name" "$release" "$licence"
+        while read -r sum file; do
+            if [ -n "${first[$sum]:-}" ]; then
+                printf '\n---- %s: as %s\n' "${file##*/"$name-${release#v}"/}" "${first[$sum]}"
+            else
+                first[$sum]="${file##*/registry/src/}"
+                first[$sum]="${first[$sum]#*/}"
+                printf '\n---- %s\n\n%s\n' "${first[$sum]#*/}" "$(<"$file")"
+            fi
+        done < <(find "${CARGO_HOME:-$HOME/.cargo}"/registry/src/*/"$name-${release#v}" -maxdepth 4 -type f \
+            \( -iname 'licen[sc]e*' -o -iname 'copying*' -o -iname 'notice*' \) ! -name '*.rs' -exec sha256sum {} + | LC_ALL=C sort -k2)
+    done <<<"$crates"
+}
+third_party | gzip -9n >"$stage/doc/third-party.txt.gz"
+
+# The system's compressors, for cargo-deb is built without optimisation.
+compression=(--compress-system)
+if [ -n "${FAST:-}" ]; then compression+=(--fast --compress-type gz); fi
+CARGO_TARGET_DIR="$work" XZ_DEFAULTS=-T0 \
+    "$target/cargo-deb/bin/cargo-deb" --package dnc-cli --no-build --no-strip --locked "${compression[@]}" --output "$OUT/"

@@ -1,0 +1,17 @@
+# The same image as that of deploy/image/Dockerfile, from the Debian package alone. This file is in the package, and the package's
+# files are the context:
+#
+#   dpkg-deb --fsys-tarfile dnc_*.deb | docker build --file usr/share/dnc/image/Dockerfile --tag dnc -
+#
+# BASE must hold a C and C++ runtime as new as the package asks for; for HTTPS sources of lists, certificates too.
+ARG BASE=gcr.io/distroless/cc-debian12:nonroot
+
+FROM ${BASE}
+# A named volume takes its owner from the folder that it is laid over. Nothing runs here to make one, so they are copied.
+COPY --chown=65532:65532 usr/share/dnc/image/folder /var/lib/dnc
+COPY --chown=65532:65532 usr/share/dnc/image/folder /var/spool/dnc
+COPY usr/share/doc/dnc/copyright usr/share/doc/dnc/third-party.txt.gz /usr/share/doc/dnc/
+COPY usr/bin/dnc /usr/local/bin/dnc
+USER 65532:65532
+HEALTHCHECK --interval=5s --timeout=5s --start-period=30s --retries=3 CMD ["/usr/local/bin/dnc", "health"]
+ENTRYPOINT ["/usr/local/bin/dnc"]
