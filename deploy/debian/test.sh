@@ -247,6 +247,7 @@ caller=("${as_admin[@]}")
 # Another number than on the single machine, so that neither cluster passes for the other.
 single_opted_out="$opted_out"
 opted_out=+12015550124
+eventually dnc health --ca /etc/dnc/tls/ca.pem
 eventually dnc import /srv/list.txt --list-date "$(date -u +%F)" --covers 201
 eventually dnc suppress add "$opted_out" --reason "asked by phone" --added-by package-test
 echo 201,5550142 >"$root/srv/lists/$(date -u +%Y-%-m-%-d)_201_1B4E28BA-2FA1-4D3B-A3F5-EF19B5A7633B.txt"
