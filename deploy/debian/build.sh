@@ -88,6 +88,10 @@ third_party() {
         done < <(find "${CARGO_HOME:-$HOME/.cargo}"/registry/src/*/"$name-${release#v}" -maxdepth 4 -type f \
             \( -iname 'licen[sc]e*' -o -iname 'copying*' -o -iname 'notice*' \) ! -name '*.rs' -exec sha256sum {} + | LC_ALL=C sort -k2)
     done <<<"$crates"
+    # The console's libraries are in the binary too.
+    for file in router/console/vendor/licen[sc]e*; do
+        if [ -f "$file" ]; then printf '\n======== libraries of the console\n\n%s\n' "$(<"$file")"; fi
+    done
 }
 third_party | gzip -9n >"$stage/doc/third-party.txt.gz"
 
