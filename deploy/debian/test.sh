@@ -163,8 +163,8 @@ began="$(date +%s%3N)"
 says "nothing runs yet" apt install /srv/dnc.deb
 if runs dnc dnc-meta dnc-node dnc-router; then fail "the install has started a service"; fi
 inside systemctl --quiet enable --now dnc
-# Ready as soon as that returns.
-dnc health
+# It listens as soon as that returns.
+dnc health --live
 printf '%s\n' 201-555-0100 201-555-0101 >"$root/srv/list.txt"
 eventually dnc import /srv/list.txt --list-date "$(date -u +%F)" --covers 201
 is LISTED "$listed"
