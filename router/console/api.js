@@ -1,0 +1,73 @@
+// Requests to the router's public API, each with a deadline.
+
+import { session } from './session.js';
+
+/** A request that failed, in words for people. */
+export class Failure extends Error {
+  /** @param {string} message @param {Partial<Api.Problem>} problem */
+  constructor(message, problem = {}) {
+    super(message);
+    this.problem = problem;
+  }
+}
+
+/** The last write of which it is not known whether it was done. Sent again, it has the same Idempotency-Key. */
+let unsettled = { write: '', key: '' };
+
+/**
+ * Sends a request such as `GET /api/v1/dnc/stats`, and reads its answer.
+ * @template T
+ * @param {string} route @param {RequestOptions} options @param {(answer: Response) => Promise<T>} read
+ */
+export async function request(route, options, read) {
+  const { path = {}, query = {}, json, signal, seconds = 15, key = session.key } = options;
+  const [method, pattern] = route.split(' ');
+  const url = new URL(
+    pattern.replace(/{(\w+)}/g, (_, name) => encodeURIComponent(path[name])),
+    location.origin,
+  );
+  for (const [name, value] of Object.entries(query)) if (value) url.searchParams.set(name, String(value));
+  const body = json ? JSON.stringify(json) : options.body;
+  const writes = method !== 'GET' && !options.readOnly;
+
+  const headers = new Headers(options.headers);
+  if (key) headers.set('authorization', `Bearer ${key}`);
+  if (session.tenant) headers.set('x-dnc-tenant', session.tenant);
+  if (json) headers.set('content-type', 'application/json');
+  if (writes) {
+    const write = [session.tenant, method, url, json && body].join();
+    if (unsettled.write !== write) unsettled = { write, key: crypto.getRandomValues(new Uint32Array(4)).join('-') };
+    if (options.idempotent) headers.set('idempotency-key', unsettled.key);
+  }
+
+  const deadline = AbortSignal.timeout(seconds * 1000);
+  try {
+    const ends = AbortSignal.any(signal ? [signal, deadline] : [deadline]);
+    const answer = await fetch(url, { method, headers, body, signal: ends, cache: 'no-store', redirect: 'error' });
+    if (answer.status === 401 && key === session.key) session.refused();
+    if (!answer.ok) throw await refusal(answer);
+    const value = await read(answer);
+    // A 207 has items that are still open.
+    if (writes && answer.status !== 207) unsettled.write = '';
+    return value;
+  } catch (error) {
+    if (error instanceof Failure) throw error;
+    const what = deadline.aborted ? `The router did not answer within ${seconds} s.` : 'The router gave no answer.';
+    throw new Failure(writes ? `${what} It is not known whether the change was made.` : what);
+  }
+}
+
+/**
+ * A request that is answered with JSON.
+ * @template {keyof Api.Answers} R
+ * @param {R} route @param {RequestOptions} options @returns {Promise<Api.Answers[R]>}
+ */
+export const call = (route, options = {}) => request(route, options, (answer) => answer.json());
+
+/** @param {Response} answer */
+async function refusal(answer) {
+  const problem = { ...(await answer.json().catch(() => ({}))), status: answer.status };
+  const detail = problem.detail ?? `the router answered with status ${answer.status}`;
+  const lead = problem.code === 'not-allowed' ? 'Your key does not allow this' : (problem.title ?? 'Failed');
+  return new Failure(`${lead}: ${detail}.`, problem);
+}

@@ -1,0 +1,32 @@
+// Files that come and go.
+
+import { request } from './api.js';
+import { html } from './ui.js';
+
+/** @param {string} name @param {BlobPart} content */
+export function save(name, content) {
+  const href = URL.createObjectURL(new Blob([content]));
+  Object.assign(document.createElement('a'), { href, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), 60_000);
+}
+
+/** Saves an answer once all of it is there. @param {string} name @param {string} route @param {RequestOptions} options */
+export function download(name, route, options) {
+  return request(route, { seconds: 600, ...options }, async (answer) => {
+    save(name, await answer.blob());
+    const missing = answer.headers.get('dnc-missing-witnesses');
+    return `Saved as ${name}.${missing ? ` These witnesses have not signed it yet: ${missing}.` : ''}`;
+  });
+}
+
+/** A place to drop files on, or to choose them. @param {string} text @param {File[]} files @param {(files: File[]) => void} take */
+export function dropZone(text, files, take) {
+  const chosen = (/** @type {Event} */ event) => {
+    const input = /** @type {HTMLInputElement} */ (event.target);
+    const given = [...((event instanceof DragEvent ? event.dataTransfer : input)?.files ?? [])];
+    if (event.type === 'change') input.value = '';
+    if (given.length) take(given);
+  };
+  return html`<label class="drop" @drop=${chosen}>${text}<b>${files.map(({ name }) => name).join(', ')}</b>
+    <input class="unseen" type="file" multiple @change=${chosen} /></label>`;
+}

@@ -1,0 +1,38 @@
+// The evidence of an answer, step by step.
+
+import { words } from '../../format.js';
+import { badge, hint, html } from '../../ui.js';
+
+/** @param {Api.Evidence} list */
+function listLine(list) {
+  const finding = list.listed
+    ? badge(list.lifted ? 'info' : 'bad', list.lifted ? 'lists it, lifted' : 'lists it')
+    : badge('', 'does not list it');
+  return html`<p><b>${list.registry}</b> ${finding} version ${list.version} of ${list.list_date}, from ${list.file}</p>
+    ${list.file_sha256 ? hint(html`SHA-256 <code>${list.file_sha256}</code>`) : ''}`;
+}
+
+/** @param {Api.Answer} answer */
+export function why({ verdict, evidence, exemption, missing = [], unknown_cause: cause }) {
+  // Only of CLEAR is it sure that all was looked at.
+  const none = verdict === 'CLEAR' ? 'None.' : 'The answer names none.';
+  const finding = (/** @type {unknown} */ name, /** @type {unknown} */ id) =>
+    html`<p><b>${name}</b> ${badge('bad', 'lists it')} <code>${id}</code></p>`;
+  const lacks = missing.map(
+    (it) => html`<p>${badge('warn', words(it.fault))} ${it.message}</p><p><b>What to do:</b> ${it.remedy}</p>`,
+  );
+  if (cause && !lacks.length)
+    lacks.push(html`<p>${badge('warn', words(cause))} The page <a href="#/cluster">Cluster</a> says what to do.</p>`);
+  const steps = {
+    Lists: evidence.filter((it) => !it.suppression_id && !it.rule_id).map(listLine),
+    'Opt-outs': evidence.filter((it) => it.suppression_id).map((it) => finding(it.registry, it.suppression_id)),
+    Rules: evidence.filter((it) => it.rule_id).map((it) => finding(it.rule, it.rule_id)),
+    Exemptions: exemption
+      ? [html`<p><b>${exemption.ground}</b> lifts the listing <code>${exemption.id}</code></p>`]
+      : [],
+    'Missing lists': lacks,
+  };
+  const step = (/** @type {[string, unknown[]]} */ [name, lines]) =>
+    html`<li><h3>${name}</h3><div>${lines.length ? lines : hint(name === 'Exemptions' ? 'None applied.' : none)}</div></li>`;
+  return html`<ol class="steps">${Object.entries(steps).map(step)}</ol>`;
+}

@@ -1,0 +1,140 @@
+// Loading files. Nothing is loaded but what a dry run has shown, with the very same files and settings.
+
+import { call } from '../../api.js';
+import { dropZone, save } from '../../files.js';
+import { count, some } from '../../format.js';
+import {
+  badge,
+  button,
+  confirmed,
+  field,
+  folded,
+  form,
+  hint,
+  html,
+  note,
+  outcome,
+  row,
+  submit,
+  table,
+} from '../../ui.js';
+
+/** @typedef {{ files: File[], query: Query }} Load */
+
+/** @param {Load} load @param {Query} more @param {RequestOptions} options */
+function send({ files, query }, more, options = {}) {
+  const body = new FormData();
+  for (const file of files) body.append('file', file);
+  return call('POST /api/v1/dnc/import', { body, query: { ...query, ...more }, seconds: 3600, ...options });
+}
+
+/** @param {Api.Import} found */
+function findings(found) {
+  const { rejects, rejects_left_out: leftOut } = found;
+  const areas = table('Changes by area', found.areas, {
+    Area: (it) => [it.area ?? 'all', it.stopped ? badge('warn', 'beyond the guard') : ''],
+    Before: (it) => count(it.before),
+    After: (it) => count(it.after),
+  });
+  return [
+    note(
+      'info',
+      `Dry run: nothing was changed. ${some(found.processed, 'number')} read, ${some(found.failed, 'line')} failed.`,
+    ),
+    found.files.slice(0, 10).map((it) => hint(`${it.name}: ${it.format}, of ${it.list_date}. ${it.read_as}`)),
+    found.objections.map((it) => note('warn', `${it.message}. What to do: ${it.remedy}.`)),
+    found.notes.map(hint),
+    found.areas.length > 5 ? folded('Changes by area', areas) : areas,
+    found.failed
+      ? table('Lines that failed', found.bad_lines, {
+          File: (it) => it.file,
+          Line: (it) => it.line,
+          Why: (it) => it.error,
+        })
+      : '',
+    rejects ? row(button('Download the lines that failed', () => save('failed-lines.csv', rejects))) : '',
+    leftOut ? hint(`The download lacks ${some(leftOut, 'line')}.`) : '',
+  ];
+}
+
+/** @param {Page} page @param {() => void} changed */
+export default function load(page, changed) {
+  let registry = '';
+  /** @type {File[]} */
+  let files = [];
+
+  const dryRun = page.task(async (signal, /** @type {Load} */ load) => {
+    const all = { dry_run: true, rejects: true, max_bad_lines: 2 ** 32 - 1 };
+    return { load, found: await send(load, all, { signal, readOnly: true }) };
+  });
+  const loading = page.task(async (_, /** @type {Load} */ load, /** @type {Query} */ more) => {
+    const it = await send(load, more).finally(changed);
+    return [
+      `Version ${it.version} of ${it.registry} answers checks now: ${count(it.added)} added, ${count(it.dropped)} removed.`,
+      it.notes.map(hint),
+    ];
+  });
+
+  /** @param {NonNullable<typeof dryRun.value>} tried */
+  async function go({ load, found: { failed, objections, beyond_guard: force } }) {
+    const against = objections.map((it) => `Against it: ${it.message}.`);
+    if (failed) against.push(`${some(failed, 'line')} cannot be read: numbers in them will not be listed.`);
+    if (
+      (force || failed) &&
+      !(await confirmed(`Load into ${registry} all the same?`, against.join(' '), 'Load all the same'))
+    )
+      return;
+    dryRun.clear();
+    files = [];
+    loading.once(load, { force, max_bad_lines: failed });
+  }
+
+  /** @param {Fields} fields */
+  function tryOut({ list_date, covers, everywhere, add }) {
+    if (loading.busy) return;
+    loading.clear();
+    const query = {
+      registry,
+      list_date,
+      covers: covers
+        .split(/[\s,]+/)
+        .filter(Boolean)
+        .join(),
+      everywhere: !!everywhere,
+      add: !!add,
+    };
+    if (files.length) dryRun.run({ files, query });
+    else /** @type {HTMLElement} */ (document.querySelector('.drop')).click();
+  }
+
+  /** @param {File[]} given */
+  function take(given) {
+    files = given;
+    dryRun.clear();
+    document.querySelector('.drop')?.closest('form')?.requestSubmit();
+  }
+
+  const settings = () =>
+    form(
+      tryOut,
+      dropZone('Drop list files here, or choose them. A dry run comes first.', files, take),
+      field('Date of the list', 'list_date', { type: 'date' }),
+      field('Areas that it covers', 'covers', { hint: 'as the file says' }),
+      field('It covers everything', 'everywhere', { type: 'checkbox' }),
+      field('Add to what is there', 'add', { type: 'checkbox' }),
+      submit('Dry run'),
+    );
+  return {
+    /** Begins anew, for this registry. @param {string} name */
+    open(name) {
+      registry = name;
+      if (!loading.busy) loading.clear();
+      dryRun.clear();
+    },
+    view: () => [
+      html`<div @input=${() => dryRun.clear()}>${settings()}</div>`,
+      outcome(dryRun, (it) => [findings(it.found), row(button(`Load into ${registry}`, () => go(it)))]),
+      outcome(loading),
+    ],
+  };
+}

@@ -1,0 +1,112 @@
+// Opt-outs: search, add and release.
+
+import { call } from '../../api.js';
+import { time } from '../../format.js';
+import {
+  button,
+  card,
+  columns,
+  confirmed,
+  field,
+  form,
+  hint,
+  outcome,
+  row,
+  select,
+  shown,
+  submit,
+  table,
+} from '../../ui.js';
+import transfer from './transfer.js';
+
+/** @param {Page} page */
+export default function optOuts(page) {
+  /** @type {Query} */
+  let query = {};
+  const found = page.task((signal, /** @type {string=} */ cursor = '') =>
+    call('GET /api/v1/dnc/suppression', { query: { ...query, cursor, limit: 50 }, signal }),
+  );
+  const refresh = () => found.refresh();
+  refresh();
+
+  /** @param {Fields} fields */
+  function search({ by, text }) {
+    query = by === 'removed' ? { removed: true } : { [by]: text };
+    found.run();
+  }
+
+  const adding = page.task(async (_, /** @type {Fields} */ fields, /** @type {HTMLFormElement} */ element) => {
+    const json = { ...fields, scope: fields.scope || 'tenant', source: 'console' };
+    const added = await call('POST /api/v1/dnc/suppression', { json, idempotent: true }).finally(refresh);
+    element.reset();
+    return `${added.phone_number} is listed now. Exemptions that this ended: ${added.exemptions_ended}.`;
+  });
+
+  const releasing = page.task(async (_, /** @type {Api.Suppression} */ entry, /** @type {Fields} */ fields) => {
+    const options = {
+      path: { phone: entry.phone_number ?? '' },
+      query: { ...fields, registry: entry.registry, entry_ids: entry.suppression_id },
+      idempotent: true,
+    };
+    const { removed } = await call('DELETE /api/v1/dnc/suppression/{phone}', options).finally(refresh);
+    const done = removed ? `The opt-out of ${entry.phone_number} is released.` : 'Nothing was released.';
+    return `${done} Other opt-outs and lists may still stand: check before you call.`;
+  });
+
+  /** @param {Api.Suppression} entry */
+  async function release(entry) {
+    const fields = await confirmed(
+      `Release ${entry.phone_number}?`,
+      `This opt-out (${entry.reason}) stops no call any more. The release is recorded.`,
+      'Release',
+      field('Why', 'reason', { required: true }),
+      field('Released by', 'removed_by', { required: true }),
+    );
+    if (fields) releasing.run(entry, fields);
+  }
+
+  const entries = (/** @type {Api.Suppressions} */ { suppressions, cursor }) => [
+    table(cursor ? 'Opt-outs on this page' : 'Opt-outs', suppressions, {
+      Number: (it) => it.phone_number,
+      Reason: (it) => [it.reason, hint(`${it.origin}, for ${it.scope}`)],
+      Added: (it) => [time(it.added_at), hint(`by ${it.added_by}`)],
+      Ends: (it) => it.expires_at?.slice(0, 10) || 'never',
+      Release: (it) =>
+        it.removal
+          ? [time(it.removal.removed_at), hint(`${it.removal.removed_by}: ${it.removal.reason}`)]
+          : button('Release', () => release(it), it.phone_number),
+    }),
+    suppressions.length ? '' : hint('This says nothing of lists and rules: check before you call.'),
+    cursor ? row(button('Next page', () => found.refresh(cursor))) : '',
+  ];
+
+  const searchForm = form(
+    search,
+    select('Search by', 'by', [
+      ['number', 'number'],
+      ['prefix', 'first digits'],
+      'reason',
+      ['added_by', 'who added it'],
+      ['removed', 'all that are released'],
+    ]),
+    field('Search for', 'text', { hint: 'all' }),
+    submit('Search'),
+  );
+  const addForm = form(
+    (fields, element) => adding.once(fields, element),
+    field('Phone number', 'phone_number', { type: 'tel', required: true }),
+    field('Reason', 'reason', { required: true }),
+    field('Added by', 'added_by', { required: true }),
+    select('Who wants it', 'origin', [
+      ['consumer', 'the person called'],
+      ['company', 'the company'],
+    ]),
+    field('Scope', 'scope', { hint: 'tenant, or brand NAME' }),
+    submit('Add'),
+  );
+  const files = transfer(page, refresh);
+  return () => [
+    card('Search', searchForm, outcome(releasing), shown(found, entries)),
+    columns(card('Add an opt-out', addForm, outcome(adding)), card('Import and export', files())),
+  ];
+}

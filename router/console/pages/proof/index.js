@@ -1,0 +1,92 @@
+// Proof: the history of a number, and the proof of each record.
+
+import { call } from '../../api.js';
+import { download } from '../../files.js';
+import { day, pairs, time, words } from '../../format.js';
+import { session } from '../../session.js';
+import { button, card, field, folded, form, hint, html, note, outcome, row, submit, table } from '../../ui.js';
+import report from './report.js';
+
+/** @param {Api.AuditRecord} it */
+function details(it) {
+  const lists = it.evidence?.map((list) =>
+    list.version ? `${list.registry} version ${list.version} of ${list.list_date}` : (list.registry ?? list.rule),
+  );
+  const reasons = it.reasons?.map(words).join(', ');
+  return pairs({
+    reasons,
+    cause: it.unknown_cause,
+    evidence: lists?.join(', '),
+    call: it.call_id,
+    by: it.checked_by,
+    key: it.key,
+    ...it.details,
+    entry_id: '',
+    added_at: '',
+  });
+}
+
+/** @param {Page} page */
+export default function proof(page) {
+  const first = { phone_number: session.number, from: day(31) };
+  session.number = '';
+  const log = page.task((signal) => call('GET /api/v1/dnc/audit', { signal }));
+  const history = page.task(async (signal, /** @type {Query} */ query) => ({
+    query,
+    ...(await call('GET /api/v1/dnc/audit/records', { query, signal, seconds: 60 })),
+  }));
+  const proving = page.task((signal, /** @type {string} */ id) =>
+    download(`proof-${id.replace(':', '-')}.json`, 'GET /api/v1/dnc/audit/records/{id}/proof', {
+      path: { id },
+      signal,
+    }),
+  );
+  log.run();
+  if (first.phone_number) history.run(first);
+
+  const records = (/** @type {NonNullable<typeof history.value>} */ { records, behind, cursor, query }) => [
+    behind
+      ? note('warn', 'Some records are not in the archive yet, and are missing here. Search again in a moment.')
+      : '',
+    table(
+      cursor ? 'Records on this page' : 'Records',
+      records.sort((a, b) => Date.parse(a.at) - Date.parse(b.at)),
+      {
+        Time: (it) => time(it.at),
+        // A verdict here is of the past, so it has no colour.
+        What: (it) => (it.verdict ? `check: was ${it.verdict}` : words(it.event)),
+        Details: details,
+        Proof: (it) => button('Download', () => proving.run(it.id), `the proof of ${it.id}`),
+      },
+    ),
+    cursor ? row(button('Next page', () => history.run({ ...query, cursor }))) : '',
+  ];
+  const search = form(
+    (fields) => history.run(fields),
+    field('Phone number', 'phone_number', { type: 'tel', required: true, value: first.phone_number }),
+    field('From', 'from', { type: 'date', value: first.from }),
+    field('Until', 'until', { type: 'date' }),
+    submit('Search'),
+  );
+  const verifying = (/** @type {string} */ key) =>
+    folded('How a proof is verified', [
+      html`<p>On any machine: <code>dnc audit verify FILE --public-key KEY-FILE</code>. Keep the log's public key with your own papers:</p>`,
+      hint(html`<code>${key}</code>`),
+    ]);
+  const compliance = report(page);
+  return () => [
+    log.value?.open === false ? note('warn', 'No audit log is open: nothing is being recorded.') : '',
+    log.value?.open && log.value.policy.recording === 'off'
+      ? note('warn', 'Checks of this tenant are not recorded.')
+      : '',
+    log.value?.problem ? note('warn', log.value.problem) : '',
+    card(
+      'History of a number',
+      html`<div @input=${() => history.clear()}>${search}</div>`,
+      outcome(history, records),
+      outcome(proving),
+      log.value?.public_key && verifying(log.value.public_key),
+    ),
+    card('Compliance report', compliance()),
+  ];
+}
