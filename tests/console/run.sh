@@ -1,0 +1,48 @@
+#!/usr/bin/env bash
+# Lints and tests the console (docs/console.md).
+#
+#   run.sh lint           types, eslint, formatting
+#   run.sh format         mends the formatting
+#   run.sh test [FILE]    browser tests against the binary in $DNC, or `dnc` on the PATH
+#   run.sh screenshots    makes docs/console/*.png anew; small ones, if pngquant is there
+#   run.sh types          makes types/api.d.ts anew, from the binary's OpenAPI document
+#
+# CONSOLE_FROM_SOURCE=1 serves router/console/ as it is on disk, and not as the binary has it. CHROMIUM names the browser.
+set -euo pipefail
+
+if [[ ${DNC:-} == */* ]]; then DNC=$(realpath "$DNC"); fi
+cd "$(dirname "$0")/../.."
+here=tests/console
+
+if ! cmp -s $here/package-lock.json $here/node_modules/installed-lock.json; then
+    (cd $here && npm ci --ignore-scripts --no-audit --no-fund && cp package-lock.json node_modules/installed-lock.json)
+fi
+PATH=$PWD/$here/node_modules/.bin:$PATH
+
+formatting() {
+    prettier --config $here/prettier.json --log-level warn "$1" router/console $here \
+        '!router/console/vendor' "!$here/types/api.d.ts" "!$here/package-lock.json"
+}
+
+case ${1:-} in
+    lint)
+        tsc --project $here
+        eslint --config $here/eslint.config.js --max-warnings 0 router/console $here
+        formatting --check
+        ;;
+    format) formatting --write ;;
+    test)
+        shift
+        if (($# == 0)); then set -- "$here"/*.test.js; fi
+        node --test --test-concurrency=1 --test-reporter=spec "$@"
+        ;;
+    screenshots)
+        SCREENSHOTS=$PWD/docs/console node --test --test-reporter=spec $here/looks.test.js
+        if command -v pngquant >/dev/null; then pngquant --force --nofs --ext .png 64 docs/console/*.png; fi
+        ;;
+    types) node $here/support/write-api-types.js ;;
+    *)
+        echo "usage: $0 lint|format|test|screenshots|types" >&2
+        exit 2
+        ;;
+esac

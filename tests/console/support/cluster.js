@@ -1,0 +1,164 @@
+// Real processes of dnc, on loopback and in a folder of their own.
+
+import { spawn } from 'node:child_process';
+import { randomInt } from 'node:crypto';
+import { once } from 'node:events';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+
+/** How long anything is waited for. Only a test that fails takes so long. */
+export const PATIENCE_MS = 60_000;
+
+export const day = (daysAgo = 0) => new Date(Date.now() - daysAgo * 86_400_000).toISOString().slice(0, 10);
+
+/** Asks until the answer is truthy. */
+export async function until(what, ask) {
+  const deadline = Date.now() + PATIENCE_MS;
+  for (;;) {
+    const answer = await ask();
+    if (answer) return answer;
+    if (Date.now() > deadline) throw new Error(`waited in vain until ${what}`);
+    await pause(100);
+  }
+}
+
+/** A free port below those that the system hands out, so that no connection takes it meanwhile. */
+const given = new Set();
+async function freeAddress() {
+  for (;;) {
+    const port = randomInt(17410, 17480);
+    if (given.has(port)) continue;
+    const server = createServer().listen(port, '127.0.0.1');
+    if (!(await once(server, 'listening').catch(() => false))) continue;
+    await new Promise((closed) => server.close(closed));
+    given.add(port);
+    return `127.0.0.1:${port}`;
+  }
+}
+
+const running = new Set();
+process.on('exit', () => running.forEach((child) => child.kill('SIGKILL')));
+
+function dnc(args, folder, variables) {
+  const own = Object.entries(process.env).filter(([name]) => !/^(DNC|OTEL)_/.test(name));
+  const child = spawn(process.env.DNC ?? 'dnc', args, {
+    cwd: folder,
+    env: { ...Object.fromEntries(own), ...variables },
+  });
+  child.said = '';
+  for (const stream of [child.stdout, child.stderr]) stream.on('data', (text) => (child.said += text));
+  child.ended = once(child, 'close').finally(() => running.delete(child));
+  running.add(child);
+  return child;
+}
+
+class Router {
+  static async start(args, folder, variables = {}) {
+    const [grpc, http] = [await freeAddress(), await freeAddress()];
+    const child = dnc([...args, '--grpc-listen', grpc, '--http-listen', http], folder, variables);
+    const router = Object.assign(new this(), { url: `http://${http}`, child, folder });
+    await until('the router is ready', async () => {
+      if (!running.has(child)) throw new Error(`dnc ${args[0]} has ended:\n${child.said}`);
+      return (await router.fetch('/readyz').catch(() => ({}))).ok;
+    });
+    return router;
+  }
+
+  fetch(path, options) {
+    return fetch(this.url + path, { signal: AbortSignal.timeout(PATIENCE_MS), ...options });
+  }
+
+  /** A request below /api/v1 that must succeed. It is repeated while a busy machine makes it unavailable. */
+  api(method, path, body) {
+    const isJson = typeof body === 'object';
+    const headers = {
+      'content-type': isJson ? 'application/json' : 'application/octet-stream',
+      'idempotency-key': crypto.randomUUID(),
+    };
+    return until(`${method} ${path} is answered`, async () => {
+      const answer = await this.fetch(`/api/v1${path}`, {
+        method,
+        headers,
+        body: isJson ? JSON.stringify(body) : body,
+      });
+      const text = await answer.text();
+      if (answer.status === 503) return undefined;
+      if (!answer.ok) throw new Error(`${method} ${path}: ${text}`);
+      return JSON.parse(text);
+    });
+  }
+
+  /** Waits until this router has heard of a key of the role telephony that another one has made. */
+  knows(key) {
+    const headers = { 'x-api-key': key };
+    return until('the key is known', async () => (await this.fetch('/api/v1/dnc/events/info', { headers })).ok);
+  }
+
+  async kill() {
+    this.child.kill('SIGKILL');
+    await this.child.ended;
+  }
+}
+
+export class Cluster extends Router {
+  #routers = [];
+
+  static async dev() {
+    const folder = mkdtempSync(join(tmpdir(), 'dnc-console-'));
+    const cluster = await this.start(['dev', '--data-dir', 'data'], folder);
+    await until('dnc dev says that it is ready', () => cluster.child.said.includes('ready:'));
+    return cluster;
+  }
+
+  /** One more router. With `keys` it needs them, and has the first one as `adminKey`. */
+  async addRouter({ keys = false } = {}) {
+    const { members } = await this.api('GET', '/cluster/status');
+    const voters = members.filter(({ role }) => role === 'voter').map(({ address }) => address);
+    // No test is about speed: on a busy machine a slow check would be UNKNOWN, and a slow write a 503.
+    const variables = { DNC_DEADLINE_MS: '8000', DNC_WRITE_DEADLINE_MS: '12000' };
+    const file = join(this.folder, `admin-${this.#routers.length}.key`);
+    if (keys) {
+      await dnc(['key', 'generate', '--out', file], this.folder).ended;
+      Object.assign(variables, { DNC_AUTHENTICATION: 'required', DNC_ADMIN_KEY_FILE: file });
+    }
+    const router = await Router.start(['router', '--meta', voters.join()], this.folder, variables);
+    if (keys) router.adminKey = readFileSync(file, 'utf8').trim();
+    this.#routers.push(router);
+    return router;
+  }
+
+  /** Loads a full list. `query` is added to the parameters of the import. */
+  load(registry, numbers, { covers = '201', daysAgo = 0, name = `${registry}.txt`, query = '' } = {}) {
+    const parameters = `registry=${registry}&file_name=${name}&list_date=${day(daysAgo)}&covers=${covers}${query}`;
+    return this.api('POST', `/dnc/import?${parameters}`, numbers.join('\n'));
+  }
+
+  optOut(number, reason = 'asked on a call') {
+    return this.api('POST', '/dnc/suppression', { phone_number: number, reason, added_by: 'agent-7' });
+  }
+
+  verdict(number) {
+    return until('a check is answered in time', async () => {
+      const answer = await this.api('GET', `/dnc/check/${number}`);
+      return answer.unknown_cause !== 'unavailable' && answer.verdict;
+    });
+  }
+
+  /** What `dnc audit verify` says of a proof that holds. */
+  async verifyProof(proof) {
+    writeFileSync(join(this.folder, 'proof.json'), proof);
+    writeFileSync(join(this.folder, 'public-key'), (await this.api('GET', '/dnc/audit')).public_key);
+    const child = dnc(['audit', 'verify', 'proof.json', '--public-key', 'public-key'], this.folder);
+    const [code] = await child.ended;
+    if (code !== 0) throw new Error(child.said);
+    return child.said;
+  }
+
+  async stop() {
+    await Promise.all([this, ...this.#routers].map((router) => router.kill()));
+    rmSync(this.folder, { recursive: true, force: true });
+  }
+}

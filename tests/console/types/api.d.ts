@@ -1,0 +1,661 @@
+// Made from the OpenAPI document by `tests/console/run.sh types`.
+
+declare namespace Api {
+  interface Answers {
+    'DELETE /api/v1/dnc/keys/{id}': ApiKey;
+    'DELETE /api/v1/dnc/suppression/{phone}': RemovedSuppressions;
+    'GET /api/v1/cluster/shards': ClusterShards;
+    'GET /api/v1/cluster/status': ClusterStatus;
+    'GET /api/v1/dnc/audit': AuditStatus;
+    'GET /api/v1/dnc/audit/records': AuditRecords;
+    'GET /api/v1/dnc/audit/records/{id}/proof': Record<string, unknown>;
+    'GET /api/v1/dnc/keys': Keys;
+    'GET /api/v1/dnc/registries': Registries;
+    'GET /api/v1/dnc/registries/{id}': Registry;
+    'GET /api/v1/dnc/registries/{id}/syncs': Syncs;
+    'GET /api/v1/dnc/reports/compliance': ComplianceReport;
+    'GET /api/v1/dnc/suppression': Suppressions;
+    'GET /api/v1/dnc/tenants': Tenants;
+    'POST /api/v1/dnc/check/bulk': BulkAnswer;
+    'POST /api/v1/dnc/import': Import;
+    'POST /api/v1/dnc/keys': CreatedKey;
+    'POST /api/v1/dnc/keys/{id}/rotate': CreatedKey;
+    'POST /api/v1/dnc/registries/{id}/rollback': Activated;
+    'POST /api/v1/dnc/registries/{id}/sync': StartedSync;
+    'POST /api/v1/dnc/registries/{id}/versions/{version}/activate': Activated;
+    'POST /api/v1/dnc/suppression': AddedSuppression;
+    'POST /api/v1/dnc/suppression/bulk': BulkOutcome;
+    'POST /api/v1/dnc/suppression/import': ImportedSuppressions;
+    'POST /api/v1/dnc/tenants': Tenant;
+  }
+  type Problem = ImportFaults & {
+    code: Code;
+    detail: string;
+    errors?: Array<Fault>;
+    request_id: string;
+    status: number;
+    title: string;
+    type: string;
+  };
+  interface ApiKey {
+    created_at?: string | null;
+    expires_at?: string | null;
+    id: string;
+    name: string;
+    numbers_per_s: number | null;
+    revoked_at?: string | null;
+    role: string;
+    state: string;
+    tenant: string | null;
+  }
+  interface RemovedSuppressions {
+    kept?: number;
+    phone_number: string;
+    registry: string;
+    removed: number;
+  }
+  interface ClusterShards {
+    revision: number;
+    shards: Array<ClusterShard>;
+  }
+  interface ClusterStatus {
+    failures_tolerated: number;
+    healthy: boolean;
+    members: Array<ClusterMember>;
+    nodes: Array<ClusterNode>;
+    plan?: PlanProgress | null;
+    problems: Array<ClusterProblem>;
+    revision: number;
+    shards: number;
+    shards_led: number;
+    shards_under_replicated: number;
+    shards_without_majority: number;
+  }
+  interface AuditStatus {
+    archived_at: string | null;
+    entries: number;
+    has_archive: boolean;
+    open: boolean;
+    policy: AuditPolicy;
+    problem: string | null;
+    public_key: string | null;
+    tenant: string;
+    waiting_changes: number;
+  }
+  interface AuditRecords {
+    behind: boolean;
+    cursor: string | null;
+    records: Array<AuditRecord>;
+  }
+  interface Keys {
+    keys: Array<ApiKey>;
+    revision: number;
+  }
+  interface Registries {
+    registries: Array<Registry>;
+    revision: number;
+  }
+  type Registry = RegistrySettings & {
+    active_version: number | null;
+    coverage: Array<CoveredArea>;
+    covers_everywhere: boolean;
+    created_at?: string | null;
+    edition: number;
+    has_key: boolean;
+    id: number;
+    last_sync?: Sync | null;
+    max_age_source: string | null;
+    name: string;
+    next_sync?: string | null;
+    notes?: Array<string>;
+    numbers: number;
+    oldest_list_date: string | null;
+    owner: string | null;
+    relationship_source: string | null;
+    stale_in_days?: number | null;
+    state: string;
+    type: string;
+    uncovered?: Array<string>;
+    versions: Array<Version>;
+  };
+  interface Syncs {
+    next_sync?: string | null;
+    registry: string;
+    running?: RunningSync | null;
+    syncs: Array<Sync>;
+  }
+  interface ComplianceReport {
+    audit?: AuditReport | null;
+    avg_check_time_ms?: number | null;
+    clear: number;
+    clear_rate?: number | null;
+    days: Array<DayCounts>;
+    exempted: number;
+    hit_rate?: number | null;
+    invalid_numbers: number;
+    list_ages: Array<ListAge>;
+    listed_by_reason: Record<string, number>;
+    period: Period;
+    requests: number;
+    suppressions: SuppressionCounts;
+    sync_history: Array<ReportedSync>;
+    tenant: string;
+    total_checks: number;
+    unknown: number;
+    unknown_by_cause: Record<string, number>;
+    unknown_rate?: number | null;
+    violations_found: number;
+  }
+  interface Suppressions {
+    cursor: string | null;
+    suppressions: Array<Suppression>;
+  }
+  interface Tenants {
+    revision: number;
+    tenants: Array<Tenant>;
+  }
+  interface BulkAnswer {
+    call_id?: string;
+    checked_at: string;
+    results: Array<Answer>;
+    revision: number;
+    total_checked: number;
+    total_errors: number;
+    total_on_list: number;
+    total_unknown: number;
+  }
+  interface Import {
+    added?: number | null;
+    areas: Array<AreaChange>;
+    bad_lines: Array<BadLine>;
+    beyond_guard: boolean;
+    dropped?: number | null;
+    dry_run: boolean;
+    duration_ms: number;
+    failed: number;
+    files: Array<ImportedFile>;
+    forced: boolean;
+    kind: string;
+    notes: Array<string>;
+    numbers: number;
+    objections: Array<Objection>;
+    passed_over: number;
+    previews?: Array<ListPreview>;
+    processed: number;
+    registry: string;
+    rejects?: string;
+    rejects_left_out?: number;
+    revision?: number | null;
+    unchanged?: number | null;
+    version?: number | null;
+  }
+  interface CreatedKey {
+    key?: ApiKey | null;
+    secret: string;
+  }
+  interface Activated {
+    before: number | null;
+    notes?: Array<string>;
+    numbers: number;
+    registry: string;
+    revision: number;
+    version: number;
+  }
+  interface StartedSync {
+    ended?: Sync | null;
+    error?: string | null;
+    registry: string;
+    status: string;
+    sync_id?: string | null;
+  }
+  interface AddedSuppression {
+    exemptions_ended: number;
+    phone_number: string;
+    registry: string;
+    suppression_id: string;
+  }
+  interface BulkOutcome {
+    acknowledged: number;
+    not_done: number;
+    refused: number;
+    request_id: string;
+    results: Array<ItemOutcome>;
+    unknown: number;
+  }
+  interface ImportedSuppressions {
+    added: number;
+    ended: number;
+    entries: number;
+    refused: number;
+    refused_lines: Array<RefusedLine>;
+    unchanged: number;
+  }
+  interface Tenant {
+    edition: number;
+    holds: Holds;
+    id: number;
+    name: string;
+    requires: Requires;
+  }
+  interface ImportFaults {
+    bad_lines?: Array<BadLine>;
+    held_version?: number;
+    objections?: Array<Objection>;
+    stopped?: Array<AreaChange>;
+  }
+  type Code = "malformed-request" | "invalid-request" | "invalid-number" | "not-authenticated" | "not-allowed" | "foreign-page" | "call-stopped" | "not-found" | "wrong-method" | "too-slow" | "not-possible" | "exists-already" | "overtaken" | "key-taken" | "body-too-large" | "wrong-media-type" | "too-much" | "fault" | "unavailable" | "not-ready";
+  interface Fault {
+    detail: string;
+    pointer: string;
+  }
+  interface ClusterShard {
+    bytes: number;
+    failures_tolerated?: number | null;
+    leader?: number | null;
+    move?: ReplicaMove | null;
+    numbers: number;
+    replicas: Array<ClusterReplica>;
+    shard: number;
+    suppressions: number;
+  }
+  interface ClusterMember {
+    address: string;
+    certificate_ends_at?: string | null;
+    id?: number | null;
+    level: number;
+    role: string;
+    round_trip_ms?: number | null;
+    version: string;
+  }
+  interface ClusterNode {
+    address: string;
+    answers: boolean;
+    bytes: number;
+    duty: string;
+    error?: string | null;
+    failed: number;
+    idle: boolean;
+    incoming: number;
+    leaders: number;
+    node: number;
+    raft_address: string;
+    replicas: number;
+    zone: string;
+  }
+  interface PlanProgress {
+    bytes_left: number;
+    cancelled: boolean;
+    done: number;
+    dropped: number;
+    ended_at?: string | null;
+    left: number;
+    made_at: string;
+    moves: number;
+    plan_id: string;
+    seconds_left?: number | null;
+    state: string;
+    throttle: number;
+    time_is_assumed: boolean;
+    why: string;
+  }
+  interface ClusterProblem {
+    advice: string;
+    severity: string;
+    what: string;
+  }
+  interface AuditPolicy {
+    hold: string | null;
+    keep_calls_days: number;
+    keep_changes_days: number;
+    keep_checks_days: number;
+    recording: string;
+  }
+  interface AuditRecord {
+    api?: string;
+    at: string;
+    brand?: string;
+    call_id?: string;
+    campaign?: string;
+    checked_by?: string;
+    details?: Record<string, string>;
+    event: string;
+    evidence?: Array<Evidence>;
+    id: string;
+    key?: string;
+    latency_us?: number;
+    phone_number?: string;
+    reasons?: Array<string>;
+    revision?: number;
+    router?: string;
+    unknown_cause?: string;
+    verdict?: string;
+  }
+  interface RegistrySettings {
+    enabled: boolean;
+    exemption_months: ExemptionMonths;
+    guard: Guard;
+    jurisdiction: string;
+    keep_versions: number;
+    lookup_url?: string | null;
+    max_age_days: number;
+    rate_limit: number;
+    reading: Reading;
+    schedule?: Schedule | null;
+    sync_adds: boolean;
+    url?: string | null;
+    waivers: Array<Waiver>;
+  }
+  interface CoveredArea {
+    area: string;
+    file: string;
+    file_sha256: string;
+    list_date: string;
+    numbers: number;
+  }
+  interface Sync {
+    completed_at?: string | null;
+    message: string | null;
+    records_added: number;
+    records_removed: number;
+    records_unchanged: number;
+    started_at?: string | null;
+    status: string;
+    sync_id: string;
+    trigger: string;
+    version: number | null;
+  }
+  interface Version {
+    activated_at?: string | null;
+    active: boolean;
+    age_days?: number | null;
+    areas: number;
+    begun_at?: string | null;
+    coverage?: Array<CoveredArea>;
+    covers_everywhere: boolean;
+    numbers: number;
+    oldest_list_date: string | null;
+    parent: number | null;
+    report?: LoadReport | null;
+    state: string;
+    version: number;
+  }
+  interface RunningSync {
+    done: number;
+    phase?: string;
+    router: string;
+    started_at?: string | null;
+    sync_id: string;
+    total: number;
+  }
+  interface AuditReport {
+    calls: number;
+    checkpoint: string;
+    checks: number;
+    clear: number;
+    complete: boolean;
+    erased_checks: number;
+    first_violations: Array<Violation>;
+    gaps: Array<AuditGap>;
+    list_ages: Array<ListUse>;
+    listed: number;
+    listed_by_reason: Record<string, number>;
+    note: string;
+    opt_outs?: OptOutReport | null;
+    safe_harbor: Array<Safeguard>;
+    syncs: Array<ReportedSync>;
+    unknown: number;
+    unknown_by_cause: Record<string, number>;
+    violations: number;
+    violations_by_kind: Record<string, number>;
+  }
+  interface DayCounts {
+    checks: number;
+    clear: number;
+    date: string;
+    listed: number;
+    unknown: number;
+  }
+  interface ListAge {
+    age_days?: number | null;
+    areas: number;
+    covers_everywhere: boolean;
+    max_age_days: number;
+    newest_list_date?: string | null;
+    oldest_list_date?: string | null;
+    registry: string;
+    stale_areas: number;
+    type: string;
+    version?: number | null;
+  }
+  interface Period {
+    days: number;
+    end_date: string;
+    start_date: string;
+  }
+  interface SuppressionCounts {
+    added: number;
+    live: number;
+    removed: number;
+  }
+  interface ReportedSync {
+    added: number;
+    completed_at: string;
+    message: string;
+    registry: string;
+    removed: number;
+    started_at: string;
+    status: string;
+    trigger: string;
+    unchanged: number;
+    version?: number | null;
+  }
+  interface Suppression {
+    added_at?: string;
+    added_by?: string;
+    consumer_name?: string;
+    expires_at?: string | null;
+    last_verified_at?: string;
+    metadata?: Record<string, string>;
+    notes?: string;
+    origin?: string;
+    phone_number?: string;
+    reason?: string;
+    registry?: string;
+    removal?: Removal | null;
+    scope?: string;
+    source?: string;
+    suppression_id?: string;
+  }
+  interface Answer {
+    call_id?: string | null;
+    checked_at?: string | null;
+    error?: string | null;
+    evidence: Array<Evidence>;
+    exemption?: LiftingExemption | null;
+    may_call: boolean;
+    missing?: Array<MissingList>;
+    on_dnc_list: boolean;
+    phone_number: string;
+    reasons: Array<string>;
+    revision: number;
+    sources: Array<string>;
+    unknown_cause?: string;
+    verdict?: string | null;
+  }
+  interface AreaChange {
+    after: number;
+    area: string | null;
+    before: number;
+    dropped: number;
+    stopped: boolean;
+  }
+  interface BadLine {
+    error: string;
+    file: string;
+    line: number;
+  }
+  interface ImportedFile {
+    covers: Array<string>;
+    format: string;
+    list_date: string;
+    name: string;
+    numbers: number;
+    read_as: string;
+    sha256: string;
+  }
+  interface Objection {
+    areas: Array<string>;
+    kind: string;
+    message: string;
+    remedy: string;
+  }
+  interface ListPreview {
+    format: string;
+    header?: string;
+    kind: string;
+    name: string;
+    rows: Array<PreviewRow>;
+    whole: boolean;
+  }
+  interface ItemOutcome {
+    error?: string | null;
+    exemption_id?: string | null;
+    exemptions_ended?: number;
+    kept?: number;
+    outcome: string;
+    phone_number?: string | null;
+    position: number;
+    removed?: number | null;
+    suppression_id?: string | null;
+  }
+  interface RefusedLine {
+    error: string;
+    line: number;
+  }
+  type Holds = Everything | Record<string, Areas>;
+  interface Requires {
+    federal: boolean;
+    registries: Record<string, Areas>;
+  }
+  interface ReplicaMove {
+    bytes: number;
+    from: number;
+    shard: number;
+    to: number;
+  }
+  interface ClusterReplica {
+    node: number;
+    state: string;
+  }
+  interface Evidence {
+    file?: string;
+    file_sha256?: string;
+    lifted?: boolean;
+    list_date?: string;
+    listed: boolean;
+    registry?: string;
+    rule?: string;
+    rule_id?: string;
+    suppression_id?: string;
+    version?: number;
+  }
+  interface ExemptionMonths {
+    inquiry: number;
+    purchase: number;
+  }
+  interface Guard {
+    growth_percent?: number | null;
+    shrink_percent?: number | null;
+  }
+  interface Reading {
+    covers?: string | null;
+    csv_column?: string | null;
+    default_country: number;
+    file_names?: string | null;
+    format?: string | null;
+    mapping?: Record<string, unknown> | null;
+    national_digits?: number | null;
+  }
+  interface Schedule {
+    cron: string;
+    time_zone: string;
+  }
+  interface Waiver {
+    areas: Areas;
+    because: string;
+    except?: Array<Area>;
+  }
+  interface LoadReport {
+    added: number;
+    dropped: number;
+    duration_ms: number;
+    failed: number;
+    forced: boolean;
+    objections: Array<Objection>;
+    processed: number;
+    unchanged: number;
+  }
+  interface Violation {
+    call_id: string;
+    call_record: string;
+    called_at: string;
+    check_record: string | null;
+    kind: string;
+    phone_number: string;
+  }
+  interface AuditGap {
+    cause: string;
+    from: string;
+    message: string;
+    records?: number | null;
+    router: string;
+    until?: string | null;
+  }
+  interface ListUse {
+    age_days: number;
+    date: string;
+    list_date: string;
+    registry: string;
+    version: number;
+  }
+  interface OptOutReport {
+    added: number;
+    calls_after: number;
+    honoured_within_ms: number;
+    removed: number;
+  }
+  interface Safeguard {
+    evidence: string;
+    requirement: string;
+    state: string;
+  }
+  interface Removal {
+    reason?: string;
+    removed_at?: string;
+    removed_by?: string;
+    request_id?: string | null;
+  }
+  interface LiftingExemption {
+    ground: string;
+    id: string;
+  }
+  interface MissingList {
+    days_too_old?: number;
+    fault: string;
+    list_date?: string;
+    message: string;
+    registry?: string;
+    remedy: string;
+    type: string;
+  }
+  interface PreviewRow {
+    action?: string;
+    at?: string;
+    phone_number: string;
+  }
+  type Everything = "everything";
+  type Areas = All | SomeAreas;
+  type Area = string;
+  type All = "all";
+  type SomeAreas = Array<Area>;
+}
