@@ -19,7 +19,7 @@ SEED ?= 1
 MINUTES ?= 1
 SEEDS ?= 3
 
-.PHONY: help setup areas build tools demo test api-test client-test test-helm test-dashboards test-chart image compose-up test-image test-kubernetes lint deny bench bench-compare flame bench-growth bench-opt-outs bench-exemptions bench-audit bench-events bench-scaling bench-national instructions sim chaos chaos-smoke chaos-mutants nightly ci
+.PHONY: help setup areas build tools demo test api-test client-test test-console test-helm test-dashboards test-chart deb test-deb test-deb-image image compose-up test-image test-kubernetes lint deny bench bench-compare flame bench-growth bench-opt-outs bench-exemptions bench-audit bench-events bench-scaling bench-national instructions sim chaos chaos-smoke chaos-mutants nightly ci
 
 help:        ## say what there is
 	@grep -E '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/:.*## +/\t/' | expand -t 18
@@ -48,6 +48,11 @@ api-test: build ## hold a running router against its OpenAPI document: some minu
 client-test: build ## gRPC's own client by docs/grpc-service-config.json, against a router that is busy
 	DNC=$(DNC) "$$(deploy/python.sh deploy/grpc-client.txt)" deploy/grpc_client.py
 
+test-console: build ## the console's types and lints, and its pages in Chromium; needs Node.js 20
+	@deploy/setup.sh --console
+	tests/console/run.sh lint
+	DNC=$(DNC) tests/console/run.sh test
+
 test-helm:   ## the chart by Helm's own engine, against Kubernetes' schemas; rules, alerts and runbooks
 	@deploy/setup.sh --rules
 	cd helm/tests && "$$(../../deploy/python.sh helm/tests/requirements.txt)" -m pytest -q -p no:cacheprovider --ignore=live --ignore=containers --ignore=kubernetes
@@ -58,6 +63,15 @@ test-dashboards: build ## every expression of every dashboard, against a Prometh
 
 test-chart: build ## the chart's pods as containers: replaced, grown, shrunk and started again under load; needs root
 	DNC=$(DNC) helm/tests/containers.sh
+
+deb: build   ## the Debian package, from the binary that is built here. FAST=1 for a larger one in seconds
+	DNC=$(DNC) deploy/debian/build.sh
+
+test-deb: build ## the package on a clean Debian with systemd: install, use, upgrade, remove, purge; needs root
+	DNC=$(DNC) deploy/debian/test.sh
+
+test-deb-image: build ## the image from the package alone; needs root
+	DNC=$(DNC) deploy/image/test-package.sh
 
 image: build ## the image, from the binary that is built here
 	DNC=$(DNC) deploy/image/build.sh
@@ -152,7 +166,7 @@ nightly:     ## what takes too long for every change: all tests, many seeds and 
 	$(MAKE) test ALL=1
 	$(MAKE) sim SEEDS=500
 	$(MAKE) api-test EXAMPLES=50 SECONDS_MAX=3600
-	$(MAKE) client-test instructions test-dashboards test-chart test-image
+	$(MAKE) client-test instructions test-console test-dashboards test-chart test-image test-deb test-deb-image
 	$(MAKE) chaos MINUTES=2
 
 ci:          ## what the continuous integration runs

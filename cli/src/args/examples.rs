@@ -24,6 +24,8 @@ fn with_examples(command: Command, parent: &str) -> Command {
 
 #[cfg(test)]
 mod tests {
+    use clap::error::ErrorKind;
+
     use super::*;
     use crate::args::grammar;
 
@@ -31,7 +33,12 @@ mod tests {
     fn every_example_is_a_command_as_it_stands() {
         for line in EXAMPLES.lines() {
             let words = shlex::split(line).unwrap().into_iter().take_while(|word| word != "<" && word != ">");
-            if let Err(why) = grammar().try_get_matches_from(words) {
+            // The file with a public key is read at once, and there is none here.
+            let lacks_key =
+                |why: &clap::Error| why.kind() == ErrorKind::ValueValidation && line.contains(" public-key");
+            if let Err(why) = grammar().try_get_matches_from(words)
+                && !lacks_key(&why)
+            {
                 panic!("{line}\n{why}");
             }
         }

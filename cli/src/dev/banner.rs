@@ -30,7 +30,7 @@ try next:
   dnc suppress add 201-555-0123 --reason \"asked by phone\" --added-by me
   dnc audit history 201-555-0123
 
-Ctrl-C stops it; the data stays."
+Ctrl-C stops it; the data stays. The example's list makes the rest of area code 201 CLEAR: call nobody by it."
     )
 }
 

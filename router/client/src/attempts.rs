@@ -238,7 +238,7 @@ async fn reach(channel: Channel) -> Result<(), Status> {
     let request = HealthCheckRequest::default();
     match HealthClient::new(channel).check(request).await?.into_inner().status() {
         ServingStatus::Serving => Ok(()),
-        other => Err(Status::unavailable(format!("the router says that it is {}", other.as_str_name()))),
+        _ => Err(Status::unavailable("the router is not ready: it is starting or stopping; try again in a moment")),
     }
 }
 

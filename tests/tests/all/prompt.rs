@@ -73,7 +73,7 @@ async fn a_context_is_used_from_any_folder_and_lends_nothing_to_other_routers() 
 #[tokio::test]
 async fn jsonl_is_the_items_of_json_one_a_line() -> Result<()> {
     let prompt = Prompt::new().await?;
-    prompt.prints("dnc suppress add 2015550123 --reason asked --added-by me; dnc rule add prefix 1900").await?;
+    prompt.prints("dnc suppress add 2015550123 --reason asked --added-by me; dnc rule add prefix 201556").await?;
     for (command, items) in [
         ("registry list", "registries"),
         ("registry versions federal", "versions"),

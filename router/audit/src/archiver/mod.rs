@@ -147,7 +147,10 @@ impl Archiver {
     async fn keep_expiring(self: &Arc<Self>) {
         sleep(2 * self.every).await;
         loop {
-            if let Err(why) = self.expire(clock::today()).await {
+            // That no log is open is said by the rounds, once it is wrong.
+            if let Err(why) = self.expire(clock::today()).await
+                && self.cluster.known().catalog.audit.log.is_some()
+            {
                 tracing::warn!(%why, "let records of the audit log expire");
             }
             sleep(EXPIRE_EVERY).await;

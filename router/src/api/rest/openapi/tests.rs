@@ -118,8 +118,8 @@ fn every_route_is_added_together_with_its_description() {
     let files = std::fs::read_dir(rest).expect("this folder").map(|file| file.expect("a file").path());
     for file in files.filter(|file| file.extension().is_some_and(|kind| kind == "rs")) {
         let text = std::fs::read_to_string(&file).expect("a source");
-        // Those of the document itself.
-        let own = if file.ends_with("openapi.rs") { 2 } else { 0 };
+        // Those of the document itself, and the console's files.
+        let own = if file.ends_with("openapi.rs") { 2 } else { usize::from(file.ends_with("console.rs")) };
         assert_eq!(text.matches(".route(").count(), own, "{}: use `routes!`", file.display());
     }
 }
