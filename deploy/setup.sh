@@ -11,7 +11,7 @@
 #   deploy/setup.sh --flame  also what draws where time goes: perf, and inferno from the crates
 #   deploy/setup.sh --deb    also what makes the Debian package: dpkg's tools, and cargo-deb from the crates, into the target folder
 #   deploy/setup.sh --test-deb  also what tries the package: mmdebstrap, systemd-nspawn, curl
-#   deploy/setup.sh --console   also what tests of the console need: Chromium, Node.js, npm
+#   deploy/setup.sh --console   also what tests of the console need: Chromium. Node.js 20 is newer than Debian 12's
 set -euo pipefail
 
 # Whether a file of one of these names exists.
@@ -85,8 +85,6 @@ fi
 # The console is tested in a real browser.
 if [ "${1:-}" = --console ]; then
     command -v chromium >/dev/null || missing+=(chromium)
-    command -v node >/dev/null || missing+=(nodejs)
-    command -v npm >/dev/null || missing+=(npm)
 fi
 
 if ! command -v cargo >/dev/null; then

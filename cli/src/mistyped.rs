@@ -18,6 +18,7 @@ const LIMIT: Duration = Duration::from_secs(1);
 const ALIKE: f64 = 0.6;
 /// How many names are listed where none is alike.
 const LISTED: usize = 8;
+const NO_NAMES: [&str; 2] = ["everything", "nothing"];
 
 /// What has a name.
 #[derive(Clone, Copy)]
@@ -40,12 +41,15 @@ async fn about_a_name(error: &Error, typed: &ArgMatches) -> Option<String> {
     // The arguments that name one: `name` does so in the commands of its own kind.
     let own = (command == kind.word()).then_some("name");
     let named = |id: &&str| flags.try_get_many::<String>(id).ok().flatten().into_iter().flatten().cloned();
-    let mut names: Vec<String> = kind.flags().iter().chain(&own).flat_map(named).collect();
+    // `--holds` and `--requires` have areas behind the name, and words that are none.
+    let name =
+        |text: String| text.split('=').next().map(String::from).filter(|name| !NO_NAMES.contains(&name.as_str()));
+    let mut names: Vec<String> = kind.flags().iter().chain(&own).flat_map(named).filter_map(name).collect();
     let mut connection = Connection::of(&Caller::from_arg_matches(flags).ok()?).ok()?;
     if let Kind::Tenant = kind {
         names.splice(..0, connection.tenant.take());
     }
-    let known = tokio::time::timeout(LIMIT, kind.names(&connection.open().ok()?)).await;
+    let known = tokio::time::timeout(LIMIT, kind.names(&connection.open(LIMIT).ok()?)).await;
     let known = known.ok().and_then(Result::ok).unwrap_or_default();
     let name = match &names[..] {
         [name] if !known.contains(name) => name,
@@ -83,7 +87,7 @@ impl Kind {
     /// The arguments that name one in any command. `--tenant` is the connection's.
     fn flags(self) -> &'static [&'static str] {
         match self {
-            Kind::Registry => &["registry"],
+            Kind::Registry => &["registry", "holds", "requires", "drops"],
             Kind::Tenant => &["owner"],
             Kind::Webhook => &[],
         }
@@ -91,7 +95,8 @@ impl Kind {
 
     fn is_missing_in(self, said: &str) -> bool {
         let word = self.word();
-        said.contains(&format!("no {word} of this name")) || said.contains(&format!("no such {word}"))
+        let by_position = said.contains(&format!("{word} no. ")) && said.contains("does not exist");
+        by_position || said.contains(&format!("no {word} of this name")) || said.contains(&format!("no such {word}"))
     }
 
     async fn names(self, client: &Client) -> Result<Vec<String>, dnc_client::Error> {

@@ -46,7 +46,9 @@ def asks(objects, kind, name):
     """How the commands of a Job or a Pod reach the routers."""
     (spec,) = [spec for found, spec in pod_specs(objects) if found == f"{kind}/{name}"]
     (variables,) = {tuple((one["name"], one["value"]) for one in container["env"]) for container in containers(spec)}
-    return dict(variables)
+    told = dict(variables)
+    assert told.pop("DNC_CONNECT_LIMIT") == "10", "a hook outlasts a router that is replaced"
+    return told
 
 
 @pytest.fixture(scope="module")

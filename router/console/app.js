@@ -1,7 +1,7 @@
 // The frame around the pages: navigation, signing in, the tenant.
 
 import { call } from './api.js';
-import { Page } from './page.js';
+import { isHeld, Page } from './page.js';
 import access from './pages/access/index.js';
 import check from './pages/check/index.js';
 import cluster from './pages/cluster/index.js';
@@ -70,9 +70,9 @@ async function enter() {
   focus();
 }
 
-/** @param {string} why */
+/** Who has to sign in again goes on for the same tenant. @param {string} why */
 function leave(why = '') {
-  remember('', '');
+  remember('', why && session.tenant);
   locked = true;
   show(why);
   focus();
@@ -106,7 +106,8 @@ session.refused = () => {
   if (!locked) leave(session.key && 'The router no longer takes your key.');
 };
 addEventListener('tenants-changed', () => tenants.refresh());
-addEventListener('hashchange', () => {
+addEventListener('hashchange', ({ oldURL }) => {
+  if (isHeld()) return history.replaceState(null, '', oldURL);
   show();
   focus();
 });

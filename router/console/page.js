@@ -2,6 +2,17 @@
 
 import { Failure } from './api.js';
 
+export const isHeld = () => document.body.classList.contains('held');
+
+for (const type of ['click', 'keydown', 'beforeinput', 'drop', 'beforeunload']) {
+  const hold = (/** @type {Event} */ event) => {
+    if (!isHeld() || !event.isTrusted || /** @type {KeyboardEvent} */ (event).key === 'Tab') return;
+    event.preventDefault();
+    event.stopPropagation();
+  };
+  addEventListener(type, hold, true);
+}
+
 /**
  * The state of something that is asked for. Only the newest run counts, and a failure takes the value away.
  * @template T @template {unknown[]} [A=[]]
@@ -33,9 +44,12 @@ export class Task {
     return this.refresh(...args);
   }
 
-  /** Runs unless it does already, so that a double click writes once. @param {A} args */
+  /** Runs while the console takes no input: a double click writes once, and the outcome is seen. @param {A} args */
   async once(...args) {
-    if (!this.busy) await this.run(...args);
+    if (isHeld()) return;
+    document.body.classList.add('held');
+    await this.run(...args);
+    document.body.classList.remove('held');
   }
 
   /** Runs while the value before stays. @param {A} args */

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 
 import { check, fill, go, press, rowOf, sees, verdictIs } from './support/browser.js';
+import { until } from './support/cluster.js';
 import { suite } from './support/suite.js';
 
 const shared = suite(async (cluster) => {
@@ -96,4 +97,21 @@ test('a key that is revoked signs out at its next request', '', async (tab, clus
   await sees(tab, 'The router no longer takes your key');
   assert.doesNotMatch(await tab.innerText('body'), /CLEAR/);
   assert.deepEqual((await stored(tab)).session, []);
+});
+
+test('who has to sign in again goes on for the same tenant', '', async (tab, cluster) => {
+  await cluster.api('POST', '/dnc/tenants', { name: 'again' });
+  await until('the tenant is known', async () => {
+    const headers = { 'x-api-key': shared.router.adminKey };
+    return (await shared.router.fetch('/api/v1/dnc/tenants/again', { headers })).ok;
+  });
+  await signIn(tab, shared.router.adminKey);
+  const tenant = tab.getByRole('banner').getByLabel('Tenant');
+  await tenant.selectOption('again');
+  await tab.route('**/dnc/suppression?*', (route) => route.fulfill({ status: 401, json: {} }), { times: 1 });
+  await tab.getByRole('link', { name: 'Opt-outs' }).click();
+  await sees(tab, 'The router no longer takes your key');
+  await signIn(tab, shared.router.adminKey);
+  await sees(tab, 'Add an opt-out');
+  assert.equal(await tenant.inputValue(), 'again');
 });

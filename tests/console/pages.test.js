@@ -67,16 +67,46 @@ test('a dropped file is tried first, gives its failed lines, loads and is rolled
   assert.equal(await cluster.verdict('2015550112'), 'CLEAR');
 });
 
-test('what speaks against a load is said, and a dry run counts only for its own settings', '', async (tab, cluster) => {
-  const first = await openRegistry(tab, cluster, 'guarded');
-  await fill(tab, { 'Date of the list': day(20), 'Areas that it covers': '201' });
-  await drop(tab, 'older.txt', '2015550110\n2015550111\n');
-  await press(tab, 'Load into guarded');
-  await sees(tab.getByRole('dialog'), 'what answers now is newer');
-  await tab.keyboard.press('Escape');
+test('a dry run counts only for its own settings', '', async (tab, cluster) => {
+  await openRegistry(tab, cluster, 'tried');
+  await fill(tab, { 'Date of the list': day(), 'Areas that it covers': '201' });
+  await drop(tab, 'same.txt', '2015550110\n2015550111\n');
+  await sees(tab, 'Load into tried');
   await fill(tab, { 'Areas that it covers': '202' });
-  assert.equal(await tab.getByRole('button', { name: 'Load into guarded' }).count(), 0);
-  assert.equal((await cluster.api('GET', '/dnc/registries/guarded')).oldest_list_date, first.files[0].list_date);
+  assert.equal(await tab.getByRole('button', { name: 'Load into tried' }).count(), 0);
+});
+
+test(
+  'a load forces nothing, and leaves its date to no other file',
+  '',
+  async (tab, cluster) => {
+    await openRegistry(tab, cluster, 'guarded');
+    await fill(tab, { 'Date of the list': day(20), 'Areas that it covers': '201' });
+    await drop(tab, 'wrong.txt', '2015550118\n2015550119\n');
+    await sees(tab, 'what answers now is newer');
+    await press(tab, 'Load into guarded');
+    await rowOf(tab, 'Versions', 'held', '2 added, 2 removed').waitFor();
+    assert.equal(await cluster.verdict('2015550118'), 'CLEAR');
+    assert.equal(await tab.getByLabel('Date of the list').inputValue(), '');
+  },
+  { failing: /409/ },
+);
+
+test('while a write waits, nothing else is typed and its page is not left', '', async (tab) => {
+  await go(tab, 'Opt-outs');
+  const waiting = new Promise((caught) => tab.route('**/dnc/suppression', caught, { times: 1 }));
+  await fill(tab, { 'Phone number': '2015550126', Reason: 'slow', 'Added by': 'ada' });
+  await tab.keyboard.press('Enter');
+  const write = await waiting;
+  await tab.keyboard.type('more');
+  assert.equal(await tab.getByLabel('Added by', { exact: true }).inputValue(), 'ada');
+  await tab.evaluate(async () => {
+    location.hash = '#/cluster';
+    await new Promise((left) => addEventListener('hashchange', () => left()));
+  });
+  await write.continue();
+  await sees(tab, '+12015550126 is listed now');
+  assert.match(tab.url(), /opt-outs$/);
 });
 
 test('a version that is held is activated by force, after its objections are shown', '', async (tab, cluster) => {

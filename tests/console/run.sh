@@ -14,8 +14,8 @@ if [[ ${DNC:-} == */* ]]; then DNC=$(realpath "$DNC"); fi
 cd "$(dirname "$0")/../.."
 here=tests/console
 
-if (($(node -p 'parseInt(process.versions.node)') < 20)); then
-    echo "these tests need Node.js 20 or later; this is $(node --version)" >&2
+if [ "$(node -p 'parseInt(process.versions.node) >= 20' 2>/dev/null)" != true ]; then
+    echo "these tests need Node.js 20 or later, with npm" >&2
     exit 1
 fi
 if ! cmp -s $here/package-lock.json $here/node_modules/installed-lock.json; then

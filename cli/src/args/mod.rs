@@ -4,6 +4,7 @@ mod examples;
 pub mod manual;
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::{CommandFactory, Parser, Subcommand, ValueEnum};
 
@@ -122,9 +123,17 @@ pub struct Caller {
     /// File with the API key to call with. Without it, the variable DNC_API_KEY may hold the key.
     #[arg(long, value_name = "FILE", env = "DNC_KEY_FILE")]
     pub key_file: Option<PathBuf>,
+    /// Seconds to wait for a router to take a connection. Raise it where a command is to outlast a router's restart.
+    #[arg(long, value_name = "S", env = "DNC_CONNECT_LIMIT", default_value = "1.5", value_parser = seconds)]
+    pub connect_limit: Duration,
     /// How to print the answer.
     #[arg(short, long, value_enum, default_value_t = Output::Text)]
     pub output: Output,
+}
+
+fn seconds(text: &str) -> Result<Duration, &'static str> {
+    let seconds = text.parse().ok().filter(|seconds| (0.1..=3_600.0).contains(seconds));
+    seconds.map(Duration::from_secs_f64).ok_or("seconds, from 0.1 to 3600")
 }
 
 /// How to print.

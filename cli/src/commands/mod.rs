@@ -37,7 +37,7 @@ use crate::connection::Connection;
 
 /// A client of the caller's routers, calling for its tenant and with its key.
 fn client(caller: &Caller) -> Result<Client> {
-    Connection::of(caller)?.open()
+    Connection::of(caller)?.open(caller.connect_limit)
 }
 
 /// A text that keeps to its cell of a table.

@@ -3,7 +3,9 @@
 pub mod contexts;
 mod probe;
 
+use std::ffi::OsStr;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use dnc_client::{CaFile, Client};
@@ -38,6 +40,7 @@ impl Connection {
     /// The connection that a command is told to use.
     pub fn of(caller: &Caller) -> Result<Connection> {
         let Caller { router, ca, tenant, key_file, context, .. } = caller.clone();
+        let context = context.filter(|name| !name.is_empty());
         let told = Connection { routers: router, ca, tenant, key_file };
         // A context's key and tenant are for its own routers alone.
         if !told.routers.is_empty() {
@@ -48,16 +51,16 @@ impl Connection {
         let saved = Contexts::read()?.chosen(context.as_deref())?.unwrap_or_else(usual);
         Ok(Connection {
             routers: saved.routers,
-            ca: told.ca.or(saved.ca),
-            tenant: told.tenant.or(saved.tenant),
-            key_file: told.key_file.or(saved.key_file),
+            ca: either("DNC_CA", told.ca, saved.ca)?,
+            tenant: either("DNC_TENANT", told.tenant, saved.tenant)?,
+            key_file: either("DNC_KEY_FILE", told.key_file, saved.key_file)?,
         })
     }
 
     /// A client of its routers, once one of them is seen to be there.
-    pub fn open(&self) -> Result<Client> {
+    pub fn open(&self, limit: Duration) -> Result<Client> {
         let client = self.client()?;
-        probe::any_router(&self.routers, self.ca.is_some())?;
+        probe::any_router(&self.routers, self.ca.is_some(), limit)?;
         Ok(client)
     }
 
@@ -83,4 +86,16 @@ impl Connection {
         }
         Ok(client)
     }
+}
+
+/// What a command is told, or else what its context says. A flag may differ from that; a variable that does may have been forgotten.
+fn either<T: AsRef<OsStr> + PartialEq>(variable: &str, told: Option<T>, saved: Option<T>) -> Result<Option<T>> {
+    if let (Some(told), Some(saved)) = (&told, &saved) {
+        let is_variable = std::env::var_os(variable).is_some_and(|set| set == told.as_ref());
+        ensure!(
+            told == saved || !is_variable,
+            "{variable} says something else than the context: unset it, or use no context"
+        );
+    }
+    Ok(told.or(saved))
 }

@@ -11,8 +11,6 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 
-/// Time for all of it.
-const LIMIT: Duration = Duration::from_millis(1_500);
 /// Time to open a connection, and for the first bytes on it.
 const STEP: Duration = Duration::from_millis(400);
 /// Pause before an address is tried again: a router may be starting.
@@ -35,8 +33,8 @@ enum Wrong {
 }
 
 /// Returns as soon as one of these may be a router. With a CA, an address without a scheme is one for TLS.
-pub fn any_router(routers: &[String], has_ca: bool) -> Result<()> {
-    let deadline = Instant::now() + LIMIT;
+pub fn any_router(routers: &[String], has_ca: bool, limit: Duration) -> Result<()> {
+    let deadline = Instant::now() + limit;
     let (found, findings) = mpsc::sync_channel(routers.len());
     for (at, router) in routers.iter().enumerate() {
         let (scheme, place) = router.split_once("://").unwrap_or((if has_ca { "https" } else { "http" }, router));
@@ -54,15 +52,17 @@ pub fn any_router(routers: &[String], has_ca: bool) -> Result<()> {
             }
         });
     }
-    let mut wrongs: Vec<Wrong> = routers.iter().map(|_| io::Error::from(ErrorKind::TimedOut).into()).collect();
+    let mut wrongs: Vec<Option<Wrong>> = routers.iter().map(|_| None).collect();
     let is_absent = |wrong: &Wrong| matches!(wrong, Wrong::Nobody(_));
-    while wrongs.iter().any(is_absent)
+    while wrongs.iter().any(|wrong| wrong.as_ref().is_none_or(is_absent))
         && let Some(left) = deadline.checked_duration_since(Instant::now())
         && let Ok((at, finding)) = findings.recv_timeout(left)
     {
         let Err(wrong) = finding else { return Ok(()) };
-        wrongs[at] = wrong;
+        wrongs[at] = Some(wrong);
     }
+    // Of a name that is still being looked up nothing is known.
+    let Some(wrongs) = wrongs.into_iter().collect::<Option<Vec<Wrong>>>() else { return Ok(()) };
     let tried: Vec<String> = routers.iter().zip(&wrongs).map(|(router, why)| format!("{router}: {why}")).collect();
     let advice =
         "\nStart one (`dnc dev` runs a whole cluster here), or name yours with --router, DNC_ROUTER or `dnc context`.";
@@ -109,6 +109,8 @@ mod tests {
 
     use super::*;
 
+    const LIMIT: Duration = Duration::from_secs(30);
+
     /// The address of a server that answers everything with these bytes.
     fn answering(answer: &'static [u8]) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -124,14 +126,14 @@ mod tests {
     #[test]
     fn a_port_for_tls_is_named_and_one_router_among_wrong_addresses_is_enough() {
         let tls = answering(&[TLS_ALERT, 3, 3]);
-        let said = any_router(std::slice::from_ref(&tls), false).unwrap_err().to_string();
+        let said = any_router(std::slice::from_ref(&tls), false, LIMIT).unwrap_err().to_string();
         assert!(said.contains(&tls) && said.contains("https://"), "{said}");
-        any_router(&[tls, answering(b"HTTP/1.1 400"), answering(&[0, 0, 0, 4])], false).unwrap();
+        any_router(&[tls, answering(b"HTTP/1.1 400"), answering(&[0, 0, 0, 4])], false, LIMIT).unwrap();
     }
 
     #[test]
     fn a_router_that_is_slow_to_answer_is_left_to_the_client() {
         let silent = TcpListener::bind("127.0.0.1:0").unwrap();
-        any_router(&[silent.local_addr().unwrap().to_string()], false).unwrap();
+        any_router(&[silent.local_addr().unwrap().to_string()], false, LIMIT).unwrap();
     }
 }

@@ -12,7 +12,7 @@ pub fn text(folder: &Path, grpc: SocketAddr, http: SocketAddr, go_elsewhere: boo
     let folder = folder.display();
     let router = match format!("http://{grpc}") {
         usual if usual == USUAL_ROUTER && !go_elsewhere => String::new(),
-        other => format!("  export DNC_ROUTER={other}\n"),
+        other => format!("  unset DNC_CONTEXT; export DNC_ROUTER={other}\n"),
     };
     format!(
         "\

@@ -59,6 +59,9 @@ resources:
 {{- $access := index . 0 -}}
 - name: DNC_ROUTER
   value: {{ ternary "https" "http" (ne $access.ca "") }}://{{ index . 1 }}
+{{- /* A Service takes a moment to follow its pods. */}}
+- name: DNC_CONNECT_LIMIT
+  value: "10"
 {{- if $access.ca }}
 - name: DNC_CA
   value: /etc/dnc-tls/ca.crt

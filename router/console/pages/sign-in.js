@@ -1,5 +1,5 @@
 import { call, Failure } from '../api.js';
-import { remember } from '../session.js';
+import { remember, session } from '../session.js';
 import { card, form, hint, html, note, outcome, submit } from '../ui.js';
 
 /** @param {Page} page @param {string} why the last key has ended @param {() => void} enter */
@@ -10,7 +10,7 @@ export default function signIn(page, why, enter) {
       // A key that may not list tenants is a key all the same.
       if (error.problem.status !== 403) throw error;
     });
-    remember(key, '');
+    remember(key, session.tenant);
     enter();
   });
   const input = html`<label>API key<input name="key" type="password" required autofocus placeholder="dnck_…" /></label>`;

@@ -78,6 +78,7 @@ class Router {
       'content-type': isJson ? 'application/json' : 'application/octet-stream',
       'idempotency-key': crypto.randomUUID(),
     };
+    let mayBeDone = false;
     return until(`${method} ${path} is answered`, async () => {
       const answer = await this.fetch(`/api/v1${path}`, {
         method,
@@ -85,7 +86,9 @@ class Router {
         body: isJson ? JSON.stringify(body) : body,
       });
       const text = await answer.text();
+      mayBeDone ||= answer.status === 503;
       if (answer.status === 503) return undefined;
+      if (mayBeDone && answer.status === 409 && body?.name) return {};
       if (!answer.ok) throw new Error(`${method} ${path}: ${text}`);
       return JSON.parse(text);
     });

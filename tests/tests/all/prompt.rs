@@ -42,7 +42,13 @@ impl Prompt {
 async fn a_wrong_port_or_name_is_called_by_its_name() -> Result<()> {
     let prompt = Prompt::new().await?;
     prompt.fails(&format!("dnc registry list --router {}", prompt.cluster.rest()), "this port speaks REST").await?;
-    for line in ["registry show federl", "import list --registry federl", "rollout set federl shadow", "sync federl"] {
+    for line in [
+        "registry show federl",
+        "import list --registry federl",
+        "rollout set federl shadow",
+        "sync federl",
+        "tenant update default --requires federl=TX",
+    ] {
         prompt.fails(&format!("dnc {line}"), r#"there is no registry "federl"; did you mean "federal"?"#).await?;
     }
     for line in ["check 2015550100 --tenant defalt", "tenant show defalt"] {
@@ -63,6 +69,8 @@ async fn a_context_is_used_from_any_folder_and_lends_nothing_to_other_routers() 
     prompt.prints("dnc check 2015550101; unset DNC_ROUTER; dnc check 2015550101 --context here").await?;
 
     prompt.fails("dnc check 2015550101 --context here", "both a context and a router").await?;
+    prompt.fails("unset DNC_ROUTER; DNC_TENANT=default dnc check 2015550101", "DNC_TENANT says something else").await?;
+    prompt.prints("unset DNC_ROUTER; DNC_CONTEXT= dnc check 2015550101 --tenant default").await?;
     prompt.fails("dnc context use her", r#"did you mean "here"?"#).await?;
     prompt.fails("dnc context remove other", "is in use").await?;
     let left = prompt.prints("dnc context leave; dnc context remove other; dnc context list -o jsonl").await?;

@@ -44,6 +44,7 @@ function findings(found) {
     found.files.slice(0, 10).map((it) => hint(`${it.name}: ${it.format}, of ${it.list_date}. ${it.read_as}`)),
     found.objections.map((it) => note('warn', `${it.message}. What to do: ${it.remedy}.`)),
     found.notes.map(hint),
+    hint('It compares counts. A load that drops too many numbers is held, and waits under Versions.'),
     found.areas.length > 5 ? folded('Changes by area', areas) : areas,
     found.failed
       ? table('Lines that failed', found.bad_lines, {
@@ -75,18 +76,24 @@ export default function load(page, changed) {
     ];
   });
 
-  /** @param {NonNullable<typeof dryRun.value>} tried */
-  async function go({ load, found: { failed, objections, beyond_guard: force } }) {
-    const against = objections.map((it) => `Against it: ${it.message}.`);
-    if (failed) against.push(`${some(failed, 'line')} cannot be read: numbers in them will not be listed.`);
-    if (
-      (force || failed) &&
-      !(await confirmed(`Load into ${registry} all the same?`, against.join(' '), 'Load all the same'))
-    )
-      return;
-    dryRun.clear();
+  const theForm = () => document.querySelector('.drop')?.closest('form');
+
+  /**
+   * It never forces: a dry run does not know which numbers go. A version that is held has all that speaks against it.
+   * @param {NonNullable<typeof dryRun.value>} tried
+   */
+  async function go({ load, found: { failed } }) {
+    const effect = `${some(failed, 'line')} cannot be read: numbers in them will not be listed.`;
+    if (failed && !(await confirmed(`Load into ${registry} all the same?`, effect, 'Load all the same'))) return;
+    forget();
+    loading.once(load, { max_bad_lines: failed });
+  }
+
+  /** The next file must not get this one's date and areas. */
+  function forget() {
     files = [];
-    loading.once(load, { force, max_bad_lines: failed });
+    theForm()?.reset();
+    dryRun.clear();
   }
 
   /** @param {Fields} fields */
@@ -111,7 +118,7 @@ export default function load(page, changed) {
   function take(given) {
     files = given;
     dryRun.clear();
-    document.querySelector('.drop')?.closest('form')?.requestSubmit();
+    theForm()?.requestSubmit();
   }
 
   const settings = () =>
@@ -127,6 +134,7 @@ export default function load(page, changed) {
   return {
     /** Begins anew, for this registry. @param {string} name */
     open(name) {
+      if (name !== registry) forget();
       registry = name;
       if (!loading.busy) loading.clear();
       dryRun.clear();

@@ -62,7 +62,7 @@ export default function optOuts(page) {
       field('Why', 'reason', { required: true }),
       field('Released by', 'removed_by', { required: true }),
     );
-    if (fields) releasing.run(entry, fields);
+    if (fields) releasing.once(entry, fields);
   }
 
   const entries = (/** @type {Api.Suppressions} */ { suppressions, cursor }) => [
