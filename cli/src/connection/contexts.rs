@@ -1,7 +1,6 @@
 //! Saved connections, and `dnc context`, which changes them.
 
 use std::collections::BTreeMap;
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -115,15 +114,11 @@ fn absolute(file: Option<PathBuf>) -> Result<Option<PathBuf>> {
 // === impl Contexts ===
 
 impl Contexts {
-    /// What is saved; nothing where there is no file.
+    /// What is saved; nothing where no file is to be seen, as in the home of another user that `sudo` has left in `HOME`.
     pub fn read() -> Result<Contexts> {
-        let Some(path) = file() else { return Ok(Contexts::default()) };
+        let Some(path) = file().filter(|path| path.exists()) else { return Ok(Contexts::default()) };
         let read = || format!("read {}", path.display());
-        match std::fs::read_to_string(&path) {
-            Ok(text) => toml::from_str(&text).with_context(read),
-            Err(why) if matches!(why.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => Ok(Contexts::default()),
-            Err(why) => Err(why).with_context(read),
-        }
+        toml::from_str(&std::fs::read_to_string(&path).with_context(read)?).with_context(read)
     }
 
     /// The context of this name, or else the one in use, if one is.
