@@ -95,6 +95,7 @@ impl State {
         let events = Events::new(cluster.clone(), &options.events, stop.clone());
         let reports = Reports::new(cluster.clone(), counting.clone(), options.write_deadline());
         let suppressions = Suppressions::new(cluster.clone(), options.write_deadline()).counted_by(counting.clone());
+        let exemptions = Exemptions::new(cluster.clone(), options.write_deadline()).beside(&suppressions);
         Self {
             checks: checks
                 .counted_by(counting.clone())
@@ -116,7 +117,7 @@ impl State {
             operators: Operators::new(cluster.clone()),
             backups: Backups::new(cluster.clone(), lists, options.backup.clone(), stop.clone()),
             counting,
-            exemptions: Exemptions::new(cluster.clone(), options.write_deadline()),
+            exemptions,
             imports,
             syncs,
             cluster,
@@ -146,5 +147,47 @@ impl State {
     /// The same rooms, of a router that listens there.
     pub fn on_router(self, address: &str) -> Self {
         Self { syncs: self.syncs.clone().on_router(address), ..self }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use dnc_core::command::ShardCommand;
+    use dnc_core::tenant::DEFAULT_TENANT_ID as TENANT;
+    use dnc_proto::v1;
+    use dnc_read::testing::Fake;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_bulk_of_exemptions_makes_room_for_single_opt_outs() {
+        let fake = Fake::founded();
+        let state = State::new(fake.shared(), Arc::default(), CancellationToken::new());
+        // All of one block, and so of one shard.
+        let customer = |line: u32| v1::GrantExemptionRequest {
+            phone_number: format!("201555{line:04}"),
+            ground: "purchase".into(),
+            since: "2026-01-31".into(),
+            granted_by: "crm".into(),
+            ..Default::default()
+        };
+        let last_command = async |lines: std::ops::Range<u32>| {
+            let (items, source) = (lines.map(customer).collect(), "shop".into());
+            let bulk = v1::BulkGrantExemptionsRequest { items, source, ..Default::default() };
+            state.exemptions.grant_bulk(TENANT, bulk).await.expect("granted");
+            match fake.written().pop() {
+                Some((_, ShardCommand::GrantMany { grants })) => grants.len(),
+                other => panic!("{other:?}"),
+            }
+        };
+        assert_eq!(last_command(0..128).await, 128);
+        let opt_out = v1::AddSuppressionRequest {
+            phone_number: "2125550100".into(),
+            reason: "asked".into(),
+            added_by: "agent".into(),
+            ..Default::default()
+        };
+        state.suppressions.add(TENANT, opt_out).await.expect("added");
+        assert_eq!(last_command(128..256).await, 32);
     }
 }

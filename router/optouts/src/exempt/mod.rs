@@ -28,7 +28,7 @@ use dnc_read::route::{QueryError, WriteError};
 use jiff::civil::Date;
 use tokio::time::Instant;
 
-use crate::suppress::{BulkRoom, ends, limits, number, request_id, shown_removal, shown_time};
+use crate::suppress::{BulkRoom, Suppressions, ends, limits, number, request_id, shown_removal, shown_time};
 use crate::telemetry;
 
 /// Most exemptions that one revocation names.
@@ -169,6 +169,11 @@ impl Exemptions {
     /// Writes to this cluster; each request has this long.
     pub fn new(cluster: SharedCluster, limit: Duration) -> Self {
         Self { cluster, limit, room: BulkRoom::default() }
+    }
+
+    /// Shares the room for bulks with these opt-outs: both wait for the same shards.
+    pub fn beside(self, suppressions: &Suppressions) -> Self {
+        Self { room: suppressions.room().clone(), ..self }
     }
 
     /// Exempts a number.

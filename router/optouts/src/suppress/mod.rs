@@ -97,6 +97,10 @@ impl Suppressions {
         Self { counting, ..self }
     }
 
+    pub(crate) fn room(&self) -> &BulkRoom {
+        &self.room
+    }
+
     /// A place for an export or import.
     fn stream_slot(&self) -> Result<tokio::sync::OwnedSemaphorePermit, Error> {
         Arc::clone(&self.streams).try_acquire_owned().map_err(|_| Error::Busy(STREAMS_AT_ONCE))
