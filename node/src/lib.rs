@@ -6,6 +6,7 @@
 //! what the catalog says, and never judges: verdicts are made by routers. When its data is damaged it gives it up and comes
 //! back as another node: `repair`.
 
+mod background;
 mod card;
 mod catalog_copy;
 mod clock;
@@ -23,7 +24,6 @@ mod service;
 pub mod shard;
 #[cfg(test)]
 mod testing;
-mod threads;
 
 pub use self::card::CERTIFICATE;
 pub use self::error::Error;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use dnc_consensus::{ClusterId, Disk, DiskOptions, Host, Store};
 use dnc_core::ids::NodeId;
 use dnc_meta::owner::{self, Owner};
-use dnc_meta_client::{CatalogCache, MetaClient};
+use dnc_meta_client::{CatalogCache, MetaClient, heavily};
 use dnc_tls::Tls;
 use futures::future::BoxFuture;
 use tokio::sync::watch;
@@ -17,7 +17,6 @@ use tokio_util::sync::CancellationToken;
 use crate::card::{Card, State};
 use crate::identity::{self, Identity};
 use crate::peers::CatalogPeers;
-use crate::threads::heavily;
 use crate::{Error, Hosting, Listeners, Options, catalog_copy, gauges, repair, scrub, service};
 
 /// How long stopping may take.

@@ -19,7 +19,7 @@ use arc_swap::{ArcSwap, Guard};
 use dnc_consensus::{GroupId, Host, HostError, StoreError};
 use dnc_core::catalog::Catalog;
 use dnc_core::ids::{NodeId, ShardId};
-use dnc_meta_client::CatalogCache;
+use dnc_meta_client::{CatalogCache, heavily};
 use dnc_planted::Bug;
 use parking_lot::RwLock;
 use tokio::sync::{Semaphore, watch};
@@ -33,7 +33,6 @@ pub use self::replicas::{Replica, Running};
 use self::residency::Residency;
 pub use self::residency::wanted;
 use self::supervise::ReplicaStarter;
-use crate::threads::heavily;
 
 /// How often it is looked at whether all is as it should be.
 const TICK: Duration = Duration::from_millis(250);

@@ -8,6 +8,7 @@ use dnc_core::ids::{NodeId, ShardId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::view::View;
 use dnc_meta_client::check_channel::Answering;
+use dnc_meta_client::heavily;
 use dnc_meta_client::trace::Parent;
 use dnc_proto::{ShardQuestion, internal as wire};
 use tonic::Status;
@@ -18,7 +19,6 @@ use crate::hosting::{Replica, Running};
 use crate::identity::Identity;
 use crate::response::{self, Answers};
 use crate::shard::{self, ShardError};
-use crate::threads::heavily;
 
 /// Numbers of a check from which on it is answered where it holds up no other: of as many, each with a record, it takes some
 /// milliseconds, and of others a tenth of that. Handing the thread's other work over takes about as long as some hundred numbers.

@@ -10,6 +10,7 @@ pub mod checks;
 mod compliance;
 mod gate;
 pub mod grpc;
+mod heavy;
 mod recording;
 pub mod rest;
 pub mod state;

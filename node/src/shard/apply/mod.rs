@@ -22,13 +22,14 @@ use std::sync::atomic::Ordering;
 use dnc_consensus::{MachineError, Transition};
 use dnc_core::command::{MAX_RUN_BYTES, ShardCommand, ShardRefusal, ShardReply};
 use dnc_core::number::PhoneNumber;
+use dnc_meta_client::heavily;
 use dnc_planted::Bug;
 
 pub(super) use self::opt_outs::unsettled;
 use super::draft::Draft;
 use super::requests::{Answered, Outcome};
 use super::{Shard, ShardError, keys, records};
-use crate::threads::heavily;
+use crate::background::in_background;
 
 // A block and its key are far below what the store takes for a pair, and so is whatever a run holds.
 const _: () = assert!(MAX_RUN_BYTES < dnc_consensus::COMMAND_BYTES_MAX);
@@ -76,7 +77,7 @@ impl Shard {
         match command {
             ShardCommand::Suppress(addition) => self.suppress(addition, rules, tx),
             ShardCommand::SuppressMany { request, additions } => {
-                heavily(|| self.suppress_many(request, additions, rules, tx))
+                in_background(|| self.suppress_many(request, additions, rules, tx))
             }
             ShardCommand::Release { request, number, registry, tenant, entries, removal } => {
                 self.release(request, (number, registry, tenant), &entries, removal, tx)
@@ -88,9 +89,9 @@ impl Shard {
             ShardCommand::Revoke { request, number, tenant, exemptions, removal } => {
                 self.revoke(request, (number, tenant), &exemptions, &removal, rules, tx)
             }
-            ShardCommand::GrantMany { grants } => heavily(|| self.grant_many(grants, tx)),
+            ShardCommand::GrantMany { grants } => in_background(|| self.grant_many(grants, tx)),
             ShardCommand::RevokeMany { tenant, exemptions, removal } => {
-                heavily(|| self.revoke_many(tenant, &exemptions, &removal, tx))
+                in_background(|| self.revoke_many(tenant, &exemptions, &removal, tx))
             }
             ShardCommand::Sweep { now_ms, limit } => heavily(|| self.sweep(now_ms, limit, rules, tx)),
             ShardCommand::Count { request, tenant, day, counts } => self.count(request, tenant, day, &counts, tx),

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use dnc_core::ids::{RegistryId, TenantId};
 use dnc_core::query::{By, Entry, MAX_PAGE, Search};
+use dnc_meta_client::heavy_steps;
 use dnc_read::clock::now_ms;
 use dnc_read::cluster::SharedCluster;
 use futures::Stream;
@@ -77,7 +78,7 @@ impl Suppressions {
         let (sender, pieces) = mpsc::channel(AHEAD);
         let cluster = self.cluster.clone();
         tokio::spawn(async move {
-            let sent = tokio::time::timeout(LIMIT, write(&cluster, walk, format, &sender)).await;
+            let sent = tokio::time::timeout(LIMIT, heavy_steps(write(&cluster, walk, format, &sender))).await;
             let last = match sent {
                 Ok(Ok(())) => Piece::End,
                 Ok(Err(Error::Cut(why))) => {

@@ -71,6 +71,7 @@ use tonic_health::server::HealthReporter;
 use tower::Service;
 
 pub use self::direct::ShortcutHandler;
+use super::heavy;
 use super::state::State;
 use crate::caller;
 use crate::grpc_status::{name, named_error, status};
@@ -170,6 +171,9 @@ impl Service<Request<Incoming>> for Services {
             match path.strip_prefix('/').and_then(|path| path.strip_prefix(check_service_server::SERVICE_NAME)) {
                 Some(stream::METHOD) => ready(Ok(stream::serve(&self.state, request, parent.clone()))).boxed(),
                 Some(method) if method.starts_with('/') => self.checks.call(request),
+                _ if heavy::is_heavy("POST", path) => {
+                    heavy::answer(self.others.call(request)).map_ok(|response| response.map(Body::new)).boxed()
+                }
                 _ => self.others.call(request).boxed(),
             };
         let with_id = |mut response: Response<Body>| {

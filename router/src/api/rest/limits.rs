@@ -1,5 +1,6 @@
 //! What every REST request is held to: how many are under way at once, and how long one may take.
 
+use std::convert::Infallible;
 use std::time::Duration;
 
 use axum::extract::{Request, State as Shared};
@@ -8,9 +9,11 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use dnc_admin::report;
 use dnc_read::failure::{Failure, Kind};
+use futures::FutureExt;
 
 use super::problem::Problem;
 use crate::admission::{Held, named};
+use crate::api::heavy;
 use crate::api::state::State;
 use crate::options::Options;
 
@@ -44,9 +47,18 @@ pub async fn admit(Shared(state): Shared<State>, request: Request, next: Next) -
         return next.run(request).await;
     }
     match state.admission.request(named(request.headers())) {
-        Ok(place) => next.run(request).await.map(|body| axum::body::Body::new(Held::new(body, place))),
+        Ok(place) => run(request, next).await.map(|body| axum::body::Body::new(Held::new(body, place))),
         Err(why) => Problem::of(&why).into_response(),
     }
+}
+
+/// Has a request answered; one about thousands of entries where it holds up no other.
+async fn run(request: Request, next: Next) -> Response {
+    if !heavy::is_heavy(request.method().as_str(), request.uri().path()) {
+        return next.run(request).await;
+    }
+    let Ok(response) = heavy::answer(next.run(request).map(Ok::<_, Infallible>)).await;
+    response.map(axum::body::Body::new)
 }
 
 /// Limits the time of a request that neither sends nor receives for long, the reading of its body included.
