@@ -19,7 +19,7 @@ SEED ?= 1
 MINUTES ?= 1
 SEEDS ?= 3
 
-.PHONY: help setup areas build tools demo test api-test client-test test-console test-helm test-dashboards test-chart deb test-deb test-deb-image image compose-up test-image test-kubernetes lint deny bench bench-compare flame bench-growth bench-opt-outs bench-exemptions bench-audit bench-events bench-scaling bench-national instructions sim chaos chaos-smoke chaos-mutants nightly ci
+.PHONY: help setup areas build tools pgo demo test api-test client-test test-console test-helm test-dashboards test-chart deb test-deb test-deb-image image compose-up test-image test-kubernetes lint deny bench bench-compare flame bench-growth bench-opt-outs bench-exemptions bench-audit bench-events bench-scaling bench-national instructions sim chaos chaos-smoke chaos-mutants nightly ci
 
 help:        ## say what there is
 	@grep -E '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/:.*## +/\t/' | expand -t 18
@@ -34,10 +34,13 @@ build: setup ## build the binary
 tools: setup ## build the binary and what measures and tries it: dnc-bench, dnc-chaos, dnc-sim
 	cargo build --release --workspace --bins
 
+pgo: tools   ## build a faster binary, guided by a profile of the bench's load; other targets take it as DNC=PATH
+	deploy/pgo.sh
+
 demo: build  ## run a cluster, load the sample lists, check some numbers; stays up until Ctrl-C
 	DNC=$(DNC) deploy/demo.sh
 
-test: export DNC_TESTS_BINARY = $(DNC)
+test: export DNC_TESTS_BINARY = $(abspath $(DNC))
 test: build  ## run all tests. ALL=1 for those too that are left to `make nightly`
 	@deploy/setup.sh --tests
 	@if cargo nextest --version >/dev/null 2>&1; then set -x; cargo nextest run --workspace $(if $(ALL),--run-ignored all -E 'not test(write_this_release_down)'); else set -x; cargo test --workspace $(if $(ALL),-- --include-ignored --skip write_this_release_down); fi
@@ -104,12 +107,12 @@ bench: build ## measure the parts, then a cluster in one process under load
 
 bench-compare: tools ## a cluster against Redis and PostgreSQL, servers on core 1, load on core 0. NUMBERS=10000000 ROUNDS=15 NODES=1 to choose, SECURED=1 to measure it with TLS and keys too
 	@deploy/setup.sh --bench
-	deploy/bench-compare.sh
+	DNC=$(DNC) deploy/bench-compare.sh
 
 flame: WORKS = packed_bulk stream unary
 flame: tools ## flame graphs of a cluster under load, into docs/; needs root. WORKS=stream to choose
 	@deploy/setup.sh --flame
-	deploy/flame.sh $(WORKS)
+	DNC=$(DNC) deploy/flame.sh $(WORKS)
 
 bench-growth: tools ## what a check, a number and an import cost with ever more numbers and nodes, into docs/capacity.md. Quarter of an hour
 	DNC_TESTS_BINARY=$(DNC) $(BENCH) growth --json docs/growth.json --svg docs/growth.svg --markdown docs/capacity.md
@@ -146,15 +149,16 @@ sim: setup   ## a whole cluster in one thread and in simulated time, a seed deci
 
 chaos: tools ## every fault against a real cluster, each on its own; needs root. SEED=7 MINUTES=2 to choose
 	@deploy/setup.sh --chaos
-	$(CHAOS) run --scenario all --seed $(SEED) --minutes $(MINUTES)
+	DNC_TESTS_BINARY=$(DNC) $(CHAOS) run --scenario all --seed $(SEED) --minutes $(MINUTES)
 
 chaos-smoke: MINUTES = 0.5
 chaos-smoke: build ## a few of them, in less than five minutes; needs root. MINUTES=0 for one round of each
 	@deploy/setup.sh --chaos
 	cargo build --release --workspace --bin dnc-chaos
-	$(CHAOS) run --scenario smoke --seed $(SEED) --minutes $(MINUTES)
+	DNC_TESTS_BINARY=$(DNC) $(CHAOS) run --scenario smoke --seed $(SEED) --minutes $(MINUTES)
 
 # The binary with the bugs is built first and put aside: what is called dnc in the end has none.
+chaos-mutants: override DNC = $(CARGO_TARGET_DIR)/release/dnc
 chaos-mutants: setup ## bugs planted on purpose, and which scenario finds each of them; needs root. SEEDS=3 to choose
 	@deploy/setup.sh --chaos
 	cargo build --release --workspace --bin dnc --features dnc-cli/planted-bugs

@@ -4,6 +4,7 @@
 # With SECURED=1 each round measures all of it by turns in the clear and secured: TLS on all connections of the cluster, API keys for its
 # callers, and Redis with TLS. Each round measures a cluster with a million opt-outs too, and one of three nodes.
 #
+#   DNC      the binary (found in the target folder)
 #   NUMBERS  how many numbers are listed (10,000,000)
 #   ROUNDS   rounds, of which the medians count (15)
 #   SECURED  1: secured as well
@@ -13,7 +14,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 folder="${CARGO_TARGET_DIR:-target}/release"
-DNC_TESTS_BINARY="$(realpath "$folder/dnc")"
+DNC_TESTS_BINARY="$(realpath "${DNC:-$folder/dnc}")"
 export DNC_TESTS_BINARY
 arguments=(--numbers "${NUMBERS:-10000000}" --rounds "${ROUNDS:-15}" --seconds 0.5 --nodes "${NODES:-1}" --note "${NOTE:-}" --variants)
 if [ -n "${SECURED:-}" ]; then arguments+=(--secured); fi

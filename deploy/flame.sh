@@ -7,7 +7,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 folder="${CARGO_TARGET_DIR:-target}/release"
-DNC_TESTS_BINARY="$(realpath "$folder/dnc")"
+DNC_TESTS_BINARY="$(realpath "${DNC:-$folder/dnc}")"
 work_folder="$(mktemp -d)"
 # The servers' binary lies in here while they run, and perf reads its names from it.
 export DNC_TESTS_BINARY TMPDIR="$work_folder"

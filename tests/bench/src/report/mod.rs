@@ -60,7 +60,7 @@ pub fn write(args: &Args, measured: &[Measured], memory: &Memory) -> Result<()> 
         machine: machine(),
         note: args.note.clone(),
         date: dnc_tests::numbers::today().to_string(),
-        commit: commit(),
+        commit: build(),
         versions: versions(),
         numbers: args.numbers,
         nodes: args.nodes,
@@ -99,7 +99,7 @@ pub fn replace(path: &Path, name: &str, section: &str) -> Result<()> {
 
 /// When, of what and on what something was measured.
 pub fn circumstances() -> String {
-    format!("{}, commit {}, {}.", dnc_tests::numbers::today(), commit(), machine())
+    format!("{}, commit {}, {}.", dnc_tests::numbers::today(), build(), machine())
 }
 
 /// A number with commas.
@@ -126,6 +126,12 @@ fn machine() -> String {
         .find_map(|line| line.strip_prefix("MemTotal:")?.trim().split(' ').next()?.parse().ok())
         .unwrap_or_default();
     format!("{} cores of {model}, {} GiB", models.len(), kib >> 20)
+}
+
+/// The commit, and whether the binary is the one that `make pgo` leaves.
+fn build() -> String {
+    let is_guided = dnc_tests::binary::dnc().is_ok_and(|binary| binary.ends_with("pgo/dnc"));
+    if is_guided { format!("{}, built by `make pgo`", commit()) } else { commit() }
 }
 
 fn commit() -> String {
