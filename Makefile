@@ -62,7 +62,7 @@ test-helm:   ## the chart by Helm's own engine, against Kubernetes' schemas; rul
 
 test-dashboards: build ## every expression of every dashboard, against a Prometheus that scrapes a cluster
 	@deploy/setup.sh --rules
-	cd helm/tests && DNC=$(DNC) "$$(../../deploy/python.sh helm/tests/requirements.txt)" -m pytest -q -p no:cacheprovider --confcutdir=live live
+	cd helm/tests && DNC=$(abspath $(DNC)) "$$(../../deploy/python.sh helm/tests/requirements.txt)" -m pytest -q -p no:cacheprovider --confcutdir=live live
 
 test-chart: build ## the chart's pods as containers: replaced, grown, shrunk and started again under load; needs root
 	DNC=$(DNC) helm/tests/containers.sh

@@ -3,6 +3,7 @@
 # docs/flame-WORK.svg. Needs perf, inferno, and the right to use them (root, or kernel.perf_event_paranoid = -1).
 #
 #   deploy/flame.sh packed_bulk stream        the works of dnc-bench: packed_bulk, stream, unary, json_bulk, idle
+#   DNC                                       the binary (found in the target folder)
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

@@ -8,7 +8,7 @@ use dnc_meta_client::heavily;
 use rayon_core::{ThreadPool, ThreadPoolBuilder};
 
 /// Such a thread gets a quarter of a processor that another one wants too. With less, checks gain little more, and single opt-outs wait
-/// longer for the command before them. It also bounds how long a lock stays held that a check or the log waits for.
+/// longer for the command before them. So does a check or the log that needs a lock which the thread holds.
 #[cfg(target_os = "linux")]
 const NICENESS: i32 = 5;
 
