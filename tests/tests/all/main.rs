@@ -5,6 +5,7 @@ mod audit;
 mod authentication;
 mod backup;
 mod bad_input;
+mod bulks;
 mod clocks;
 mod coverage;
 mod erase;

@@ -19,11 +19,10 @@ use crate::args::{Caller, Output};
 use crate::commands::encryption::refuse_encrypted;
 use crate::commands::suppress::IN_PART;
 use crate::commands::suppress::parts::{PATIENCE, count_all, unless_stopped};
+use crate::commands::suppress::size::PartSize;
 use crate::commands::{bar, client, explain};
 use crate::{output, shutdown};
 
-/// Exemptions in one request.
-const BATCH: usize = 2_000;
 /// Rows that are named because they exempt nobody.
 const SHOWN: usize = 20;
 
@@ -117,7 +116,8 @@ impl Import {
         let halt = stop.child_token();
         let bar = bar::numbers(Some(rows.len() as u64));
         let client = client.clone().with_patience(PATIENCE);
-        let parts = stream::iter(rows.chunks(BATCH)).take_until(halt.clone().cancelled_owned());
+        let size = PartSize::LARGE;
+        let parts = stream::iter(size.cut(rows, |row| row.bytes(usual))).take_until(halt.clone().cancelled_owned());
         let answers = parts.map(|part| {
             let items = part.iter().map(|row| row.request(usual)).collect();
             let request = BulkGrantExemptionsRequest { items, source: self.source.clone(), request_id: String::new() };
@@ -125,7 +125,7 @@ impl Import {
             async move { (part, unless_stopped(stop, client.bulk_grant_exemptions(request)).await) }
         });
         let mut tally = Tally::default();
-        let mut outcome = count_all(answers, &halt, |(part, answered)| {
+        let mut outcome = count_all(answers, size, &halt, |(part, answered)| {
             let counted = tally.add(part, answered);
             bar.set_position(tally.exempted);
             counted.map_err(explain)

@@ -14,6 +14,7 @@ use dnc_core::spreadsheet::original;
 use dnc_proto::v1::GrantExemptionRequest;
 use jiff::Timestamp;
 use jiff::civil::Date;
+use prost::Message;
 
 /// Bad lines that are named.
 const NAMED: usize = 20;
@@ -247,6 +248,11 @@ impl Row {
     /// What the row says in a field; nothing if it is as usual.
     fn field(&self, of: impl Fn(&GrantExemptionRequest) -> &String) -> &str {
         self.said.as_deref().map_or("", |said| of(said).as_str())
+    }
+
+    /// Of its request, but for number and day.
+    pub fn bytes(&self, usual: &GrantExemptionRequest) -> usize {
+        self.said.as_deref().unwrap_or(usual).encoded_len()
     }
 
     /// The exemption; what the row does not say is as usual.

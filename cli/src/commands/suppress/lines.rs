@@ -16,8 +16,8 @@ use tokio::task::{JoinHandle, spawn_blocking};
 use crate::commands::rejects;
 use crate::output;
 
-/// Lines that wait to be sent.
-const AHEAD: usize = 4_000;
+/// Lines that wait to be sent: the next part is read while one is under way.
+const AHEAD: usize = 8_000;
 /// Bad lines that are named when a file is refused.
 const NAMED: usize = 20;
 
@@ -53,6 +53,15 @@ pub struct Rejects {
     rows: u64,
 }
 
+// === impl Line ===
+
+impl Line {
+    /// Of its cells.
+    pub fn bytes(&self) -> usize {
+        self.cells.iter().map(|(_, text)| text.len()).sum()
+    }
+}
+
 // === impl Lines ===
 
 impl Lines {
@@ -66,20 +75,19 @@ impl Lines {
         Ok(Lines { lines, reading: Some(reading) })
     }
 
-    /// The next numbers, so many at most.
-    pub async fn take(&mut self, most: usize) -> Result<Vec<Line>> {
+    /// The next numbers, up to the one that fills a part.
+    pub async fn take(&mut self, mut fills: impl FnMut(&Line) -> bool) -> Result<Vec<Line>> {
         let mut part = Vec::new();
-        while part.len() < most {
-            match self.lines.recv().await {
-                Some(line) => part.push(line),
-                None => {
-                    // What came before an error counts no more than the error: the file is not what it seemed.
-                    if let Some(reading) = self.reading.take() {
-                        reading.await??;
-                    }
-                    break;
-                }
+        while let Some(line) = self.lines.recv().await {
+            let is_full = fills(&line);
+            part.push(line);
+            if is_full {
+                return Ok(part);
             }
+        }
+        // What came before an error counts no more than the error: the file is not what it seemed.
+        if let Some(reading) = self.reading.take() {
+            reading.await??;
         }
         Ok(part)
     }

@@ -1,7 +1,7 @@
 //! `dnc suppress`: numbers that must not be called, entry by entry.
 //!
-//! `entry` is one number, `bulk` a file of them that `lines` reads, `parts` sends and `tally` counts; `search` is what
-//! there is, `carry` the export and its import.
+//! `entry` is one number, `bulk` a file of them that `lines` reads, `size` cuts, `parts` sends and `tally` counts;
+//! `search` is what there is, `carry` the export and its import.
 
 mod bulk;
 mod carry;
@@ -10,6 +10,7 @@ mod lines;
 mod name;
 pub(super) mod parts;
 mod search;
+pub(super) mod size;
 mod tally;
 
 use std::process::ExitCode;

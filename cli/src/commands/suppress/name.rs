@@ -10,7 +10,9 @@ use std::time::UNIX_EPOCH;
 use anyhow::{Context, Result};
 use dnc_proto::v1::AddSuppressionRequest;
 use sha2::{Digest, Sha256};
-use uuid::{Builder, Uuid};
+use uuid::Uuid;
+
+use super::size::PartSize;
 
 /// The id of a file whose numbers are added with these words.
 pub fn of(path: &Path, usual: &AddSuppressionRequest) -> Result<Uuid> {
@@ -24,7 +26,7 @@ pub fn of(path: &Path, usual: &AddSuppressionRequest) -> Result<Uuid> {
     let digest: [u8; 32] = hash.finalize().into();
     let mut id = [0; 16];
     id.copy_from_slice(&digest[..16]);
-    Ok(Builder::from_custom_bytes(id).into_uuid())
+    Ok(PartSize::large_id(id))
 }
 
 fn read(path: &Path, hash: &mut Sha256) -> io::Result<()> {
@@ -126,6 +128,6 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         written(file.path(), 0);
         let id = of(file.path(), &AddSuppressionRequest::default()).unwrap();
-        assert_eq!((id.get_version_num(), id.to_string().as_str()), (8, "7498c3dd-836b-8d51-a4e2-478a506ed9df"));
+        assert_eq!((id.get_version_num(), id.to_string().as_str()), (8, "7498c3dd-7000-8d51-a4e2-478a506ed9df"));
     }
 }

@@ -19,15 +19,12 @@ use uuid::Uuid;
 
 use super::IN_PART;
 use super::lines::{self, Line, Lines, Rejects};
+use super::size::PartSize;
 use super::tally::{BulkOperation, Tally, is_open};
 use crate::args::Caller;
 use crate::commands::{bar, client, explain, rejects};
 use crate::{output, shutdown};
 
-/// Numbers in one request. Frozen: which part a number is in names its entry when a load is repeated.
-const BATCH: usize = 2_000;
-/// Requests under way at a time.
-const AT_ONCE: usize = 4;
 /// How long a part is sent again until each of its numbers is settled. Once that was in vain the others have less: a
 /// shard that answers nothing for hours must not keep the numbers of all others out.
 pub const PATIENCE: Duration = Duration::from_secs(60);
@@ -70,12 +67,14 @@ struct Run<'a> {
 // === impl Bulk ===
 
 impl Bulk {
-    /// Sends a file. `own_id` is the id that the same file has again, if it has one.
+    /// Sends a file. `own_id` is the id that the same file has again, if it has one. `flags` is the bytes that each item
+    /// has besides those of its line.
     pub async fn run(
         &self,
         deed: BulkOperation,
         file: &Path,
         options: &Options,
+        flags: usize,
         own_id: impl FnOnce() -> Result<Option<Uuid>>,
         send: impl AsyncFn(&Client, &[Line], String) -> Result<Vec<SuppressionResult>, Error>,
     ) -> Result<ExitCode> {
@@ -104,7 +103,7 @@ impl Bulk {
         let in_vain = AtomicBool::new(false);
         let halt = stop.child_token();
         let mut lines = Lines::open(file, options)?;
-        let answers = parts(&mut lines, base, &halt).map(|part| async {
+        let answers = parts(&mut lines, base, flags, &halt).map(|part| async {
             let part = part?;
             let client = if in_vain.load(Ordering::Relaxed) { &usual } else { &patient };
             let answered = match part.lines.is_empty() {
@@ -114,7 +113,8 @@ impl Bulk {
             in_vain.store(matches!(&answered, Some(Ok(results)) if results.iter().any(is_open)), Ordering::Relaxed);
             anyhow::Ok((part, answered))
         });
-        let done = count_all(answers, &halt, |answered| answered.and_then(|(part, came)| run.count(part, came))).await;
+        let count = |answered: Result<_>| answered.and_then(|(part, came)| run.count(part, came));
+        let done = count_all(answers, PartSize::of(base), &halt, count).await;
         bar.finish_and_clear();
         run.rejects.map_or(Ok(()), Rejects::finish)?;
         run.tally.print(deed, self.caller.output, base, numbers)?;
@@ -127,9 +127,15 @@ impl Bulk {
 }
 
 /// The parts of a file, until no more are wanted.
-fn parts<'a>(lines: &'a mut Lines, base: Uuid, halt: &'a CancellationToken) -> impl Stream<Item = Result<Part>> + 'a {
+fn parts<'a>(
+    lines: &'a mut Lines,
+    base: Uuid,
+    flags: usize,
+    halt: &'a CancellationToken,
+) -> impl Stream<Item = Result<Part>> + 'a {
     stream::unfold((lines, 0), move |(lines, number)| async move {
-        let taken = halt.run_until_cancelled(lines.take(BATCH)).await?;
+        let mut fills = PartSize::of(base).filling();
+        let taken = halt.run_until_cancelled(lines.take(|line| fills(flags + line.bytes()))).await?;
         let part = match taken {
             Ok(taken) if taken.is_empty() => return None,
             Ok(taken) => {
@@ -164,10 +170,11 @@ pub async fn unless_stopped<T>(stop: &CancellationToken, answer: impl Future<Out
 /// under way are waited for.
 pub async fn count_all<T>(
     parts: impl Stream<Item: Future<Output = T>>,
+    size: PartSize,
     halt: &CancellationToken,
     mut count: impl FnMut(T) -> Result<()>,
 ) -> Result<()> {
-    let mut answers = std::pin::pin!(parts.buffered(AT_ONCE));
+    let mut answers = std::pin::pin!(parts.buffered(size.at_once()));
     let mut outcome = Ok(());
     while let Some(answered) = answers.next().await {
         let counted = count(answered);

@@ -27,8 +27,8 @@ use crate::telemetry;
 pub const MAX_PIECE: usize = 1 << 20;
 /// Most bytes of one import.
 const MAX_BYTES: u64 = 16 << 30;
-/// Entries that are written together, and their bytes.
-const ROUND: usize = 8_000;
+/// Entries that are written together, and their bytes. Each of 16 shards gets one command that is nearly full.
+const ROUND: usize = 7_000;
 const ROUND_BYTES: usize = 8 << 20;
 /// How long the sender may be silent.
 const IDLE: Duration = Duration::from_secs(60);

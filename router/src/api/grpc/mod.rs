@@ -134,7 +134,9 @@ pub fn services(state: &State) -> Result<(Services, HealthReporter), tonic_refle
             SuppressionServiceServer::new(suppression::Service(state.clone()))
                 .max_decoding_message_size(MAX_REQUEST_BYTES),
         )
-        .add_service(ExemptionServiceServer::new(exemption::Service(state.clone())))
+        .add_service(
+            ExemptionServiceServer::new(exemption::Service(state.clone())).max_decoding_message_size(MAX_REQUEST_BYTES),
+        )
         .add_service(VersionServiceServer::new(versions::Service(state.clone())))
         .add_service(
             AuditServiceServer::new(audit::Service(state.clone())).max_decoding_message_size(MAX_REQUEST_BYTES),

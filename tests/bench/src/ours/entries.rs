@@ -11,9 +11,8 @@ use uuid::Uuid;
 
 use super::Ours;
 
-/// Entries of a request, and requests on their way: as `dnc suppress bulk-add` sends a file.
-const PART: usize = 2_000;
-const AT_ONCE: usize = 4;
+/// Entries of a request. They are sent one after the other, as `dnc suppress bulk-add` sends a file.
+const PART: usize = 7_000;
 /// Entries of a page.
 const PAGE: u32 = 1_000;
 
@@ -74,8 +73,8 @@ impl Ours {
         let send = async move || {
             let entries = Entries { client: super::life::client(router, &admin)?, kind };
             let parts = futures::stream::iter(numbers.chunks(PART).zip(requests));
-            let parts = parts.map(|(part, request)| entries.add_part(part, request.to_string()));
-            timed(parts.buffer_unordered(AT_ONCE).try_collect()).await
+            let parts = parts.then(|(part, request)| entries.add_part(part, request.to_string()));
+            timed(parts.try_collect()).await
         };
         let run = move || tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(send());
         tokio::task::spawn_blocking(run).await.context("send a bulk")?
