@@ -98,7 +98,18 @@ fn prey(bug: Bug) -> (&'static str, &'static [&'static str]) {
             ("a restarted replica votes before what it owes is over", &["leader-half-cut-off-while-follower-restarts"])
         }
         Bug::RemovedReplicaStays => ("a replica that has moved away goes on", &["drain-while-another-is-killed"]),
+        Bug::AnswerBeforeRecord => ("a strict tenant is answered before the record is replicated", &["kill-router"]),
+        Bug::GapNotNamed => ("no gap is named for a router that fell silent", &["kill-router"]),
+        Bug::TrimBeforeArchive => {
+            ("journals are trimmed before their records are archived", &["power-cut-while-archiving"])
+        }
+        Bug::ArchiveTwice => ("what a journal still holds is archived again", &["archivers-stall"]),
     }
+}
+
+/// Whether a bug is in the audit log. The others are looked for without one, which is quicker.
+fn needs_audit(bug: Bug) -> bool {
+    matches!(bug, Bug::AnswerBeforeRecord | Bug::GapNotNamed | Bug::TrimBeforeArchive | Bug::ArchiveTwice)
 }
 
 /// Hunts; writes `mutants.json` and `mutants.md`.
@@ -109,14 +120,17 @@ pub async fn hunt(options: &HuntOptions) -> Result<Outcome> {
         Some(name) => vec![Bug::named(name).with_context(|| format!("there is no bug {name}"))?],
     };
     let mut hunt = Hunt { commit: results::commit(), found: Vec::new(), held: Vec::new(), not_held: Vec::new() };
+    let mut used = BTreeSet::new();
     for bug in bugs {
-        hunt.found.push(look_for(options, bug).await?);
+        let found = look_for(options, bug).await?;
+        used.extend(found.scenario.map(|name| (name, needs_audit(bug))));
+        hunt.found.push(found);
         hunt.write(options)?;
     }
     if options.control {
-        let used: BTreeSet<&str> = hunt.found.iter().filter_map(|found| found.scenario).collect();
-        for scenario in used.into_iter().filter_map(scenarios::named) {
-            let holds = once(options, scenario, None, 1).await?.outcome == Outcome::Held;
+        for (name, audited) in used {
+            let scenario = scenarios::named(name).expect("it was run");
+            let holds = once(options, scenario, None, audited, 1).await?.outcome == Outcome::Held;
             (if holds { &mut hunt.held } else { &mut hunt.not_held }).push(scenario.name);
             hunt.write(options)?;
         }
@@ -144,7 +158,7 @@ async fn look_for(options: &HuntOptions, bug: Bug) -> Result<Found> {
         let scenario = scenarios::named(name).with_context(|| format!("there is no scenario {name}"))?;
         for seed in 1..=options.seeds {
             let began = Instant::now();
-            let verdict = once(options, scenario, Some(bug), seed).await?;
+            let verdict = once(options, scenario, Some(bug), needs_audit(bug), seed).await?;
             if verdict.outcome == Outcome::Broken {
                 let broken = verdict.promises.iter().filter(|promise| promise.broken > 0);
                 found.broken = broken.map(|promise| promise.promise).collect();
@@ -157,7 +171,13 @@ async fn look_for(options: &HuntOptions, bug: Bug) -> Result<Found> {
     Ok(found)
 }
 
-async fn once(options: &HuntOptions, scenario: &'static Scenario, bug: Option<Bug>, seed: u64) -> Result<Verdict> {
+async fn once(
+    options: &HuntOptions,
+    scenario: &'static Scenario,
+    bug: Option<Bug>,
+    audited: bool,
+    seed: u64,
+) -> Result<Verdict> {
     say(&format!("\nplanted: {}", bug.map_or("nothing", Bug::name)));
     let folder = options.results.join(format!("{}-{}-{seed}", bug.map_or("nothing", Bug::name), scenario.name));
     let meanwhile = Meanwhile::Nothing;
@@ -171,7 +191,7 @@ async fn once(options: &HuntOptions, scenario: &'static Scenario, bug: Option<Bu
         calm: CALM,
         keep: false,
         secured: false,
-        audited: false,
+        audited,
     };
     Ok(run(&options).await?.verdict)
 }

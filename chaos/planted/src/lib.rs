@@ -51,13 +51,21 @@ pub enum Bug {
     LeaseAcrossHandover,
     /// A replica that has just started votes, whatever it owes a leader from before.
     VotesTooSoon,
+    /// A strict tenant is answered before the record is replicated.
+    AnswerBeforeRecord,
+    /// No gap is named for a router that has fallen silent.
+    GapNotNamed,
+    /// Journals are trimmed before their records are in the archive.
+    TrimBeforeArchive,
+    /// What is in the archive and still in a journal is archived again.
+    ArchiveTwice,
 }
 
 // === impl Bug ===
 
 impl Bug {
     /// All of them.
-    pub const ALL: [Bug; 20] = [
+    pub const ALL: [Bug; 24] = [
         Bug::AcknowledgeBeforeSync,
         Bug::IgnoreLogTail,
         Bug::TailNotRebuilt,
@@ -78,6 +86,10 @@ impl Bug {
         Bug::LeaseNeverEnds,
         Bug::LeaseAcrossHandover,
         Bug::VotesTooSoon,
+        Bug::AnswerBeforeRecord,
+        Bug::GapNotNamed,
+        Bug::TrimBeforeArchive,
+        Bug::ArchiveTwice,
     ];
 
     /// What it is called in the variable and in reports.
@@ -103,6 +115,10 @@ impl Bug {
             Bug::LeaseNeverEnds => "lease-never-ends",
             Bug::LeaseAcrossHandover => "lease-across-handover",
             Bug::VotesTooSoon => "votes-too-soon",
+            Bug::AnswerBeforeRecord => "answer-before-record",
+            Bug::GapNotNamed => "gap-not-named",
+            Bug::TrimBeforeArchive => "trim-before-archive",
+            Bug::ArchiveTwice => "archive-twice",
         }
     }
 

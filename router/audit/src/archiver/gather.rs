@@ -8,6 +8,7 @@ use dnc_core::codec;
 use dnc_core::ids::{Position, ShardId, TenantId};
 use dnc_core::journal::{Changes, JournalEntry};
 use dnc_core::query::{ShardAnswer, ShardQuery};
+use dnc_planted::Bug;
 use dnc_proof::entry::{Kind, Shelf, Statement};
 use dnc_proof::facts::{Context, Fact, Outcome};
 use dnc_proof::records::{Builder, Record, Records};
@@ -120,6 +121,7 @@ pub fn gather(
         to_trim.push(shard);
         // They are still there if the journal was not trimmed after the last round.
         let taken = entries.iter().position(|(at, _)| head.taken.get(&shard) == Some(at)).map_or(0, |last| last + 1);
+        let taken = if dnc_planted::is(Bug::ArchiveTwice) { 0 } else { taken };
         for (at, entry) in entries.into_iter().skip(taken) {
             if sorter.is_full() {
                 more = true;

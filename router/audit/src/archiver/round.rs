@@ -7,6 +7,8 @@ use std::sync::Arc;
 
 use dnc_core::catalog::Change;
 use dnc_core::command::ShardCommand;
+use dnc_core::ids::ShardId;
+use dnc_planted::Bug;
 use dnc_proof::block::{self, Sealed};
 use dnc_proof::entry::{BlockEntry, Entry, Shelf, Statement};
 use dnc_proof::merkle;
@@ -66,6 +68,9 @@ impl Archiver {
         });
         let (mut head, Gathered { blocks, said, to_trim, more, is_drained }) = gathering.await??;
         let records = blocks.iter().map(|(_, records)| records.len()).sum();
+        if dnc_planted::is(Bug::TrimBeforeArchive) {
+            self.forget(&to_trim, &head).await;
+        }
         if head != before || !said.is_empty() {
             (head.key, head.since) = (opened.key.public().to_string(), opened.since);
             (head.by, head.at_ms, head.runs_before) = (self.id, now, before.runs);
@@ -75,10 +80,7 @@ impl Archiver {
             telemetry::gaps(gaps.inspect(|gap| tracing::warn!("a gap in the audit log: {gap}")).count() as u64);
         }
         telemetry::archived(if is_drained { now } else { head.drained_ms });
-        let trims = to_trim
-            .into_iter()
-            .filter_map(|shard| Some((shard, ShardCommand::Trim { through: *head.taken.get(&shard)? })));
-        self.forget(trims.collect(), head.revision).await;
+        self.forget(&to_trim, &head).await;
         Ok(Round { log: Arc::new(log), records, more, is_drained })
     }
 
@@ -149,7 +151,9 @@ impl Archiver {
     }
 
     /// Has the shards and the catalog forget what is in the archive. What fails is found again in the next round.
-    async fn forget(&self, trims: Vec<(dnc_core::ids::ShardId, ShardCommand)>, through: u64) {
+    async fn forget(&self, journals: &[ShardId], head: &Head) {
+        let trim_of = |shard: &ShardId| Some((*shard, ShardCommand::Trim { through: *head.taken.get(shard)? }));
+        let (trims, through): (Vec<_>, _) = (journals.iter().filter_map(trim_of).collect(), head.revision);
         let trim =
             |(shard, command)| async move { _ = self.cluster.write(shard, &command, Instant::now() + ASK).await };
         stream::iter(trims).for_each_concurrent(AT_ONCE * 4, trim).await;

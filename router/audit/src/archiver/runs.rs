@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use dnc_planted::Bug;
 use dnc_proof::entry::{Cause, Gap, Statement};
 use serde::{Deserialize, Serialize};
 
@@ -81,7 +82,9 @@ impl Runs {
             run.missing.iter_mut().for_each(|hole| hole.looked = (hole.looked + 1).min(2));
             if run.state == State::Live && now_ms.saturating_sub(run.through_ms) > SILENT_MS {
                 run.state = State::Silent;
-                said.push(run.gap(*id, Cause::Silent, (run.through_ms, None), run.end, None));
+                if !dnc_planted::is(Bug::GapNotNamed) {
+                    said.push(run.gap(*id, Cause::Silent, (run.through_ms, None), run.end, None));
+                }
             }
         }
         let over = self.0.iter().filter(|(_, run)| run.state != State::Live);

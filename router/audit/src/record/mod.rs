@@ -12,6 +12,7 @@ use std::sync::Arc;
 use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
 use dnc_core::verdict::Asker;
+use dnc_planted::Bug;
 use dnc_proof::entry::Kind;
 use dnc_proof::records::Records;
 use dnc_read::cluster::SharedCluster;
@@ -104,6 +105,9 @@ impl Recorder {
     /// Whether the records are on the disks of a majority by the deadline.
     pub async fn is_replicated(&self, receipt: Receipt, deadline: Instant) -> bool {
         let Receipt(Some(count)) = receipt else { return false };
+        if dnc_planted::is(Bug::AnswerBeforeRecord) {
+            return true;
+        }
         self.inner.wake.notify_one();
         let mut replicated = self.inner.replicated.subscribe();
         timeout_at(deadline, replicated.wait_for(|replicated| *replicated >= count)).await.is_ok()
