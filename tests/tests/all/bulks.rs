@@ -85,7 +85,7 @@ async fn a_load_that_the_first_release_began_goes_on_and_adds_nothing_twice() ->
     prompt.cluster.end().await
 }
 
-/// Together they are more than a router takes in one request.
+/// A large part of them would be more than a router takes in one request; a small one is more than gRPC takes by default.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rows_with_long_texts_all_get_in() -> Result<()> {
     let text = "x".repeat(1_000);

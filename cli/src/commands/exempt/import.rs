@@ -116,8 +116,8 @@ impl Import {
         let halt = stop.child_token();
         let bar = bar::numbers(Some(rows.len() as u64));
         let client = client.clone().with_patience(PATIENCE);
-        let size = PartSize::LARGE;
-        let parts = stream::iter(size.cut(rows, |row| row.bytes(usual))).take_until(halt.clone().cancelled_owned());
+        let size = PartSize::fitting(rows.iter().map(|row| row.bytes(usual)).max().unwrap_or(0));
+        let parts = stream::iter(rows.chunks(size.items())).take_until(halt.clone().cancelled_owned());
         let answers = parts.map(|part| {
             let items = part.iter().map(|row| row.request(usual)).collect();
             let request = BulkGrantExemptionsRequest { items, source: self.source.clone(), request_id: String::new() };

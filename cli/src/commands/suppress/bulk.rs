@@ -8,10 +8,9 @@ use dnc_client::Client;
 use dnc_core::listfile::Options;
 use dnc_core::spreadsheet::original;
 use dnc_proto::v1::{AddSuppressionRequest, BulkAddSuppressionsRequest, BulkRemoveSuppressionsRequest};
-use prost::Message;
 
 use super::entry::EntryFlags;
-use super::lines::Line;
+use super::lines::{Extent, Line};
 use super::name;
 use super::parts::Bulk;
 use super::tally::BulkOperation;
@@ -64,8 +63,8 @@ impl BulkAdd {
             let request = BulkAddSuppressionsRequest { items, partial, request_id };
             client.bulk_add_suppressions(request).await.map(|answer| answer.results)
         };
-        let own_id = || name::of(&self.file, &usual).map(Some);
-        self.bulk.run(BulkOperation::Add, &self.file, &Options::default(), usual.encoded_len(), own_id, send).await
+        let own_id = |extent: Extent| name::of(&self.file, extent.longest, &usual).map(Some);
+        self.bulk.run(BulkOperation::Add, &self.file, &Options::default(), own_id, send).await
     }
 }
 
@@ -118,7 +117,7 @@ impl BulkRemove {
         // A flag that a number may be called is no reason to leave its entry.
         let options = Options { all_rows: true, ..Options::default() };
         // The same file that comes again later takes back what was added since: it is another removal.
-        self.bulk.run(BulkOperation::Remove, &self.file, &options, 0, || Ok(None), send).await
+        self.bulk.run(BulkOperation::Remove, &self.file, &options, |_| Ok(None), send).await
     }
 }
 

@@ -46,20 +46,19 @@ pub struct Lines {
     reading: Option<JoinHandle<Result<Vec<ReadAs>>>>,
 }
 
+/// What a whole file has.
+#[derive(Clone, Copy, Default)]
+pub struct Extent {
+    pub numbers: u64,
+    /// Bytes in the cells of its longest row.
+    pub longest: usize,
+}
+
 /// Takes back the lines that did not get through.
 pub struct Rejects {
     path: PathBuf,
     table: Option<Writer<File>>,
     rows: u64,
-}
-
-// === impl Line ===
-
-impl Line {
-    /// Of its cells.
-    pub fn bytes(&self) -> usize {
-        self.cells.iter().map(|(_, text)| text.len()).sum()
-    }
 }
 
 // === impl Lines ===
@@ -75,34 +74,36 @@ impl Lines {
         Ok(Lines { lines, reading: Some(reading) })
     }
 
-    /// The next numbers, up to the one that fills a part.
-    pub async fn take(&mut self, mut fills: impl FnMut(&Line) -> bool) -> Result<Vec<Line>> {
+    /// The next numbers, so many at most.
+    pub async fn take(&mut self, most: usize) -> Result<Vec<Line>> {
         let mut part = Vec::new();
-        while let Some(line) = self.lines.recv().await {
-            let is_full = fills(&line);
-            part.push(line);
-            if is_full {
-                return Ok(part);
+        while part.len() < most {
+            match self.lines.recv().await {
+                Some(line) => part.push(line),
+                None => {
+                    // What came before an error counts no more than the error: the file is not what it seemed.
+                    if let Some(reading) = self.reading.take() {
+                        reading.await??;
+                    }
+                    break;
+                }
             }
-        }
-        // What came before an error counts no more than the error: the file is not what it seemed.
-        if let Some(reading) = self.reading.take() {
-            reading.await??;
         }
         Ok(part)
     }
 }
 
-/// Reads a whole file before anything of it is sent: tells how it is read, and how many numbers it has. Unless a part
+/// Reads a whole file before anything of it is sent: tells how it is read, and how much it has. Unless a part
 /// is enough it is refused if a line is bad; bad lines go into `rejects` then, if that is a file.
-pub async fn check(path: &Path, options: &Options, partial: bool, rejects: Option<PathBuf>) -> Result<u64> {
+pub async fn check(path: &Path, options: &Options, partial: bool, rejects: Option<PathBuf>) -> Result<Extent> {
     let (path, options) = (path.to_owned(), options.clone());
     spawn_blocking(move || {
         let file = File::open(&path).with_context(|| format!("read {}", path.display()))?;
-        let (mut named, mut count, mut numbers) = (Vec::new(), 0_u64, 0);
+        let (mut named, mut count, mut extent) = (Vec::new(), 0_u64, Extent::default());
         let (mut rejects, mut kept) = (rejects.map(Rejects::new), Ok(()));
         let read_as = read(&path, file, &options, &mut |line| {
-            numbers += 1;
+            extent.numbers += 1;
+            extent.longest = extent.longest.max(line.cells.iter().map(|(_, text)| text.len()).sum());
             if let (Err(why), false) = (line.number, partial) {
                 count += 1;
                 if named.len() < NAMED {
@@ -124,7 +125,7 @@ pub async fn check(path: &Path, options: &Options, partial: bool, rejects: Optio
             let more = if more > 0 { format!("; and {more} more") } else { String::new() };
             bail!("nothing was sent, --partial leaves bad lines out: {}{more}", named.join("; "));
         }
-        Ok(numbers)
+        Ok(extent)
     })
     .await?
 }

@@ -9,13 +9,14 @@ use std::time::UNIX_EPOCH;
 
 use anyhow::{Context, Result};
 use dnc_proto::v1::AddSuppressionRequest;
+use prost::Message;
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
 use super::size::PartSize;
 
-/// The id of a file whose numbers are added with these words.
-pub fn of(path: &Path, usual: &AddSuppressionRequest) -> Result<Uuid> {
+/// The id of a file whose numbers are added with these words. `longest` is the bytes of its longest row.
+pub fn of(path: &Path, longest: usize, usual: &AddSuppressionRequest) -> Result<Uuid> {
     let mut hash = words(usual);
     // Who asks again, after a purchase say, is in a file that was written anew, though it may read the same.
     let written = std::fs::metadata(path).and_then(|known| known.modified());
@@ -26,7 +27,8 @@ pub fn of(path: &Path, usual: &AddSuppressionRequest) -> Result<Uuid> {
     let digest: [u8; 32] = hash.finalize().into();
     let mut id = [0; 16];
     id.copy_from_slice(&digest[..16]);
-    Ok(PartSize::large_id(id))
+    let flags = AddSuppressionRequest { force: false, ..usual.clone() }.encoded_len();
+    Ok(PartSize::fitting(longest + flags).load_id(id))
 }
 
 fn read(path: &Path, hash: &mut Sha256) -> io::Result<()> {
@@ -91,7 +93,7 @@ mod tests {
             let path = folder.path().join("numbers.txt");
             std::fs::write(&path, text).unwrap();
             written(&path, 1);
-            of(&path, usual).unwrap()
+            of(&path, 0, usual).unwrap()
         };
         let metadata =
             |pairs: &[(&str, &str)]| pairs.iter().map(|(key, value)| ((*key).into(), (*value).into())).collect();
@@ -117,9 +119,18 @@ mod tests {
         std::fs::write(&path, "2015550100\n").unwrap();
         let [then, now] = [1, 2].map(|at| {
             written(&path, at);
-            of(&path, &AddSuppressionRequest::default()).unwrap()
+            of(&path, 0, &AddSuppressionRequest::default()).unwrap()
         });
         assert_ne!(then, now, "a file that was written anew is another request");
+    }
+
+    #[test]
+    fn force_changes_no_id_however_long_the_rows_are() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for longest in 1_990..2_010 {
+            let id = |force| of(file.path(), longest, &AddSuppressionRequest { force, ..Default::default() }).unwrap();
+            assert_eq!(id(false), id(true), "{longest}");
+        }
     }
 
     /// Frozen: a load may be repeated by another release.
@@ -127,7 +138,7 @@ mod tests {
     fn an_empty_file_has_this_id() {
         let file = tempfile::NamedTempFile::new().unwrap();
         written(file.path(), 0);
-        let id = of(file.path(), &AddSuppressionRequest::default()).unwrap();
+        let id = of(file.path(), 0, &AddSuppressionRequest::default()).unwrap();
         assert_eq!((id.get_version_num(), id.to_string().as_str()), (8, "7498c3dd-7000-8d51-a4e2-478a506ed9df"));
     }
 }

@@ -18,7 +18,7 @@ use tonic::Code;
 use uuid::Uuid;
 
 use super::IN_PART;
-use super::lines::{self, Line, Lines, Rejects};
+use super::lines::{self, Extent, Line, Lines, Rejects};
 use super::size::PartSize;
 use super::tally::{BulkOperation, Tally, is_open};
 use crate::args::Caller;
@@ -67,27 +67,26 @@ struct Run<'a> {
 // === impl Bulk ===
 
 impl Bulk {
-    /// Sends a file. `own_id` is the id that the same file has again, if it has one. `flags` is the bytes that each item
-    /// has besides those of its line.
+    /// Sends a file. `own_id` is the id that the same file has again, if it has one.
     pub async fn run(
         &self,
         deed: BulkOperation,
         file: &Path,
         options: &Options,
-        flags: usize,
-        own_id: impl FnOnce() -> Result<Option<Uuid>>,
+        own_id: impl FnOnce(Extent) -> Result<Option<Uuid>>,
         send: impl AsyncFn(&Client, &[Line], String) -> Result<Vec<SuppressionResult>, Error>,
     ) -> Result<ExitCode> {
         if let Some(path) = &self.rejects {
             rejects::check(path, &[file.to_owned()])?;
         }
         let can_be_read_again = std::fs::metadata(file).with_context(|| format!("read {}", file.display()))?.is_file();
-        let numbers = match can_be_read_again {
+        let extent = match can_be_read_again {
             true => Some(lines::check(file, options, self.partial, self.rejects.clone()).await?),
             false if self.partial => None,
             false => anyhow::bail!("{} can be read only once: save it as a file, or add --partial", file.display()),
         };
-        let own_id = if can_be_read_again && self.request_id.is_none() { own_id()? } else { None };
+        let numbers = extent.map(|extent| extent.numbers);
+        let own_id = extent.filter(|_| self.request_id.is_none()).map_or(Ok(None), own_id)?;
         let base = self.request_id.or(own_id).unwrap_or_else(Uuid::now_v7);
         let again = match own_id {
             Some(_) => "run the same command again".to_owned(),
@@ -103,7 +102,7 @@ impl Bulk {
         let in_vain = AtomicBool::new(false);
         let halt = stop.child_token();
         let mut lines = Lines::open(file, options)?;
-        let answers = parts(&mut lines, base, flags, &halt).map(|part| async {
+        let answers = parts(&mut lines, base, &halt).map(|part| async {
             let part = part?;
             let client = if in_vain.load(Ordering::Relaxed) { &usual } else { &patient };
             let answered = match part.lines.is_empty() {
@@ -127,15 +126,9 @@ impl Bulk {
 }
 
 /// The parts of a file, until no more are wanted.
-fn parts<'a>(
-    lines: &'a mut Lines,
-    base: Uuid,
-    flags: usize,
-    halt: &'a CancellationToken,
-) -> impl Stream<Item = Result<Part>> + 'a {
+fn parts<'a>(lines: &'a mut Lines, base: Uuid, halt: &'a CancellationToken) -> impl Stream<Item = Result<Part>> + 'a {
     stream::unfold((lines, 0), move |(lines, number)| async move {
-        let mut fills = PartSize::of(base).filling();
-        let taken = halt.run_until_cancelled(lines.take(|line| fills(flags + line.bytes()))).await?;
+        let taken = halt.run_until_cancelled(lines.take(PartSize::of(base).items())).await?;
         let part = match taken {
             Ok(taken) if taken.is_empty() => return None,
             Ok(taken) => {

@@ -10,13 +10,11 @@ use dnc_read::clock;
 use dnc_read::cluster::can_answer;
 use dnc_read::failure::Invalid;
 use dnc_read::failure::MAX_ID_BYTES;
-use futures::StreamExt;
 use tokio::time::Instant;
 
 use super::{Exemptions, Grant, read};
-use crate::suppress::batch::{AT_ONCE, commands};
 use crate::suppress::bulk::{check_count, check_items};
-use crate::suppress::{BulkAnswer, BulkItem, Error, Outcome, ids, number, request_id};
+use crate::suppress::{BulkAnswer, BulkItem, Error, Outcome, commands, ids, number, request_id};
 use crate::telemetry;
 
 /// What an item asks for: a number, one exemption of it by its id, and what that is to be.
@@ -107,17 +105,13 @@ impl Exemptions {
         let mut answers: Vec<BulkItem> = items.iter().map(known_of).collect();
         let shards = known.catalog.shard_map.shards();
         let shard_of = |item: &Item<T>| ShardId(item.number.block().shard(shards));
-        let batches = commands(items, self.room.command_max(), shard_of, |item| size(&item.exemption));
-        let writes = batches.into_iter().map(|(shard, batch)| {
+        let size_of = |item: &Item<T>| size(&item.exemption);
+        let write = |shard, batch: Vec<Item<T>>| {
             let command = command(&batch);
-            async move {
-                let write = self.cluster.write(shard, &command, deadline);
-                let reply = self.room.write(batch.len(), deadline, write).await;
-                (batch.into_iter().map(|item| item.position).collect::<Vec<_>>(), reply)
-            }
-        });
-        let mut writes = futures::stream::iter(writes).buffer_unordered(AT_ONCE);
-        while let Some((positions, reply)) = writes.next().await {
+            let positions: Vec<usize> = batch.iter().map(|item| item.position).collect();
+            async move { (positions, self.cluster.write(shard, &command, deadline).await) }
+        };
+        for (positions, reply) in commands::write_all(&self.room, items, deadline, shard_of, size_of, write).await {
             let all = match reply {
                 Ok(ShardReply::GrantedMany(outcomes)) if outcomes.len() == positions.len() => {
                     for (position, outcome) in positions.into_iter().zip(outcomes) {

@@ -1,17 +1,11 @@
-//! Many entries to their shards: grouped, cut into commands that fit a log entry, and accounted for one by one.
+//! Many entries to their shards: in commands, and accounted for one by one.
 
-use std::collections::BTreeMap;
-
-use dnc_core::command::{Addition, MAX_RUN_BYTES, ShardCommand, ShardReply};
+use dnc_core::command::{Addition, ShardCommand, ShardReply};
 use dnc_core::ids::{RequestId, ShardId, TenantId};
 use dnc_read::route::WriteError;
-use futures::StreamExt;
 use tokio::time::Instant;
 
-use super::{Suppressions, ids};
-
-/// Commands that are under way at once.
-pub const AT_ONCE: usize = 16;
+use super::{Suppressions, commands, ids};
 
 /// One entry to be written.
 #[derive(Clone, Debug)]
@@ -46,34 +40,6 @@ pub struct Written {
     pub exemptions_ended: Vec<(u64, u64)>,
 }
 
-/// The items of each shard, in commands of `most` entries, and of not too many bytes.
-pub fn commands<T>(
-    items: Vec<T>,
-    most: usize,
-    shard_of: impl Fn(&T) -> ShardId,
-    size_of: impl Fn(&T) -> usize,
-) -> Vec<(ShardId, Vec<T>)> {
-    let mut by_shard: BTreeMap<ShardId, Vec<T>> = BTreeMap::new();
-    for item in items {
-        by_shard.entry(shard_of(&item)).or_default().push(item);
-    }
-    let mut commands = Vec::new();
-    for (shard, items) in by_shard {
-        let (mut batch, mut bytes) = (Vec::new(), 0);
-        for item in items {
-            let size = size_of(&item);
-            if batch.len() == most || (bytes + size > MAX_RUN_BYTES && !batch.is_empty()) {
-                commands.push((shard, std::mem::take(&mut batch)));
-                bytes = 0;
-            }
-            bytes += size;
-            batch.push(item);
-        }
-        commands.push((shard, batch));
-    }
-    commands
-}
-
 // === impl Outcome ===
 
 impl From<WriteError> for Outcome {
@@ -101,19 +67,15 @@ impl Suppressions {
     ) -> Written {
         let shards = self.cluster.known().catalog.shard_map.shards();
         let shard_of = |item: &Item| ShardId(item.addition.number.block().shard(shards));
-        let commands = commands(items, self.room.command_max(), shard_of, |item| item.addition.suppression.size());
-        let writes = futures::stream::iter(commands).map(|(shard, batch)| {
-            self.room.write(batch.len(), deadline, self.write_batch(tenant, request, shard, batch, deadline))
-        });
-        writes
-            .buffer_unordered(AT_ONCE)
-            .fold(Written::default(), |mut all, one| async move {
-                all.outcomes.extend(one.outcomes);
-                all.added += one.added;
-                all.exemptions_ended.extend(one.exemptions_ended);
-                all
-            })
-            .await
+        let size_of = |item: &Item| item.addition.suppression.size();
+        let write = |shard, batch| self.write_batch(tenant, request, shard, batch, deadline);
+        let mut all = Written::default();
+        for one in commands::write_all(&self.room, items, deadline, shard_of, size_of, write).await {
+            all.outcomes.extend(one.outcomes);
+            all.added += one.added;
+            all.exemptions_ended.extend(one.exemptions_ended);
+        }
+        all
     }
 
     /// Writes one command. A shard takes all of it or nothing, so a refused one is halved until the entries that it was refused for stand alone.

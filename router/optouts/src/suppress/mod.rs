@@ -13,6 +13,7 @@
 mod add;
 pub mod batch;
 pub mod bulk;
+pub(crate) mod commands;
 mod cursor;
 mod entry;
 mod erase;

@@ -17,7 +17,7 @@ const USUAL: Duration = Duration::from_secs(1);
 /// For so long after a single write commands take turns, and have so many entries at most.
 const SHARED: Duration = Duration::from_secs(5);
 const SHARED_ENTRIES: usize = 32;
-/// A command with no more time left waits for no turn: with slow disks or distant nodes its bulk would not end in time.
+/// A command with no more time left waits for no turn, and is long again: with slow disks or distant nodes its bulk would not end in time.
 const URGENT: Duration = Duration::from_secs(3);
 
 /// The room. Clones share it.
@@ -45,8 +45,8 @@ impl BulkRoom {
     }
 
     /// Most entries of a command now.
-    pub fn command_max(&self) -> usize {
-        if self.is_shared() { SHARED_ENTRIES } else { MAX_BATCH }
+    pub fn command_max(&self, deadline: Instant) -> usize {
+        if self.is_shared() && Instant::now() + URGENT < deadline { SHARED_ENTRIES } else { MAX_BATCH }
     }
 
     /// Makes a write of so many entries as soon as there is room for them, and without any at the deadline.
@@ -89,6 +89,10 @@ mod tests {
 
     const WRITE: Duration = Duration::from_millis(500);
 
+    fn command_max(room: &BulkRoom) -> usize {
+        room.command_max(Instant::now() + Duration::from_secs(5))
+    }
+
     /// How long so many commands take that have five seconds.
     async fn took(room: &BulkRoom, commands: usize) -> Duration {
         let began = Instant::now();
@@ -100,11 +104,11 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn while_single_writes_come_commands_are_short_and_take_turns() {
         let room = BulkRoom::default();
-        assert_eq!((room.command_max(), took(&room, 3).await), (MAX_BATCH, WRITE));
+        assert_eq!((command_max(&room), took(&room, 3).await), (MAX_BATCH, WRITE));
         room.single();
-        assert_eq!((room.command_max(), took(&room, 3).await), (SHARED_ENTRIES, 3 * WRITE));
+        assert_eq!((command_max(&room), took(&room, 3).await), (SHARED_ENTRIES, 3 * WRITE));
         tokio::time::advance(SHARED).await;
-        assert_eq!((room.command_max(), took(&room, 3).await), (MAX_BATCH, WRITE));
+        assert_eq!((command_max(&room), took(&room, 3).await), (MAX_BATCH, WRITE));
     }
 
     #[tokio::test(start_paused = true)]
