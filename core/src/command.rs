@@ -4,15 +4,16 @@
 //! recognised by its request id, its version's state or its revision, and changes nothing.
 
 pub(crate) mod alike;
+mod reply;
 
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
+pub use self::reply::{Changed, Seal, ShardRefusal, ShardReply};
 use crate::audit::Actor;
 use crate::block::{Block, BlockId};
 use crate::cell::{Cell, CellName};
 use crate::counts::Counts;
-use crate::erasure::Erased;
 use crate::exemption::Exemption;
 use crate::feed::FeedEntry;
 use crate::ids::{Position, RegistryId, RequestId, TenantId, VersionId};
@@ -279,174 +280,6 @@ pub struct Edit {
     pub drop: Block,
 }
 
-/// What a shard answers to a command.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum ShardReply {
-    /// Nothing more to say.
-    Done,
-    /// The suppression stands.
-    Suppressed {
-        /// Its id: that of an earlier request, if this one repeats it.
-        id: RequestId,
-        /// How many exemptions of the number it ended.
-        #[serde(default)]
-        exemptions_ended: u64,
-    },
-    /// These suppressions stand.
-    SuppressedMany {
-        /// How many of them were new.
-        added: u64,
-        /// Those that ended exemptions of their number, and how many.
-        #[serde(default)]
-        exemptions_ended: Vec<(RequestId, u64)>,
-    },
-    /// How many entries a release removed.
-    Released {
-        /// Entries removed.
-        removed: u64,
-    },
-    /// How many entries were verified.
-    Verified {
-        /// Entries verified.
-        entries: u64,
-    },
-    /// The exemption stands.
-    Granted {
-        /// Its id.
-        id: RequestId,
-    },
-    /// How many exemptions were ended.
-    Revoked {
-        /// Exemptions ended.
-        removed: u64,
-    },
-    /// What became of each of several exemptions, in their order: the one that stands for it, or why there is none.
-    GrantedMany(Vec<Result<RequestId, ShardRefusal>>),
-    /// How many entries a sweep ended.
-    Swept {
-        /// Entries ended.
-        ended: u64,
-        /// Whether more are due.
-        more: bool,
-    },
-    /// How far a prune has come.
-    Pruned {
-        /// Blocks deleted.
-        deleted: u64,
-        /// The block to go on from; none at the end.
-        next: Option<BlockId>,
-        /// Versions of which blocks are still stored, among those looked at.
-        holding: Vec<VersionId>,
-    },
-    /// What a run changed against the parent version.
-    Staged(Changed),
-    /// The version is complete and resident here.
-    Sealed(Seal),
-    /// The entries are there.
-    Restored {
-        /// How many of them were not there before.
-        new: u64,
-    },
-    /// Not done; nothing changed.
-    Refused(ShardRefusal),
-    /// What each edit changed against the parent version, in their order.
-    Amended(Vec<Changed>),
-    /// The request is about what was said.
-    Claimed {
-        /// Whether nobody had said so before.
-        first: bool,
-    },
-    /// What was erased, and what is left.
-    Erased(Erased),
-}
-
-/// Numbers that changed against the parent version.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Changed {
-    /// In this version, not in the parent.
-    pub added: u64,
-    /// In the parent, not in this version.
-    pub dropped: u64,
-    /// In both.
-    pub unchanged: u64,
-}
-
-/// What a sealed version holds in one shard.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Seal {
-    /// Wrapping sum of its blocks' checksums.
-    pub checksum: u64,
-    /// Numbers in it.
-    pub numbers: u64,
-}
-
-/// Why a shard refused a command.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-pub enum ShardRefusal {
-    /// A run for a version that is complete.
-    #[error("this version is sealed, it takes no more runs")]
-    Sealed,
-    /// A version that was dropped.
-    #[error("this version was given up")]
-    Dropped,
-    /// A run with blocks out of order, out of range, or of another shard.
-    #[error("a run's blocks must be in order, in its range and of this shard")]
-    BadRun,
-    /// A number whose block is of another shard.
-    #[error("this number belongs to another shard")]
-    WrongShard,
-    /// A request id that named another request: recognising it as that one would leave this one undone.
-    #[error("this request id named another request; every request needs its own")]
-    RequestReused,
-    /// A number with too many entries.
-    #[error("a number has at most {0} entries in a registry")]
-    TooManyEntries(u32),
-    /// A command with more entries than it may have, or with none.
-    #[error("a command adds 1 to {0} entries")]
-    BadBatch(u32),
-    /// A version that another one in the making needs, or that is complete, cannot be dropped.
-    #[error("the version is kept")]
-    Kept,
-    /// A request that was carried out once, and of which an entry was removed since: it does not stand any more.
-    #[error(
-        "this request was carried out, and its entry was removed since; to list the number again, make a new request"
-    )]
-    Ended,
-    /// A text, the metadata, counters or a list of versions that are longer than they may be.
-    #[error("a text, the metadata, the counters or the list of versions is too long")]
-    TooLarge,
-    /// What people said of an entry is no message that a shard can read.
-    #[error("the details of an entry cannot be read")]
-    BadDetails,
-    /// A version that this shard was told to be made from others.
-    #[error("the version was begun here from other versions than this says")]
-    OtherAncestry,
-    /// A version that is made from one that is not complete here.
-    #[error("the version that this one is made from is not complete here")]
-    NoParent,
-    /// An exemption that rests on what a person's request has ended.
-    #[error(
-        "the person asked not to be called, and that ended what there was: an exemption must rest on a day after {0}, \
-         unless `force` says that it came later than that request, or that the request was a mistake"
-    )]
-    OptedOut(Date),
-    /// An exemption that rests on no later day than that on which others of the number were revoked.
-    #[error(
-        "the exemptions of this number were revoked: a purchase, an inquiry or a consent counts again from a day after \
-         {0}, unless `force` says that it came later than the revocation, or that the revocation was a mistake"
-    )]
-    Revoked(Date),
-    /// An exemption of several that says less than the one that stands.
-    #[error("an exemption from the same source and for the same ground rests on {0}, a later day: it stands as it was")]
-    Later(Date),
-    /// Nobody archives what waits here.
-    #[error("the journal is full: its records wait for the archive of the audit log")]
-    JournalFull,
-    /// A value of a cell that was made from an earlier one.
-    #[error("another router has changed it meanwhile")]
-    Overtaken,
-}
-
 // === impl ShardCommand ===
 
 impl ShardCommand {
@@ -487,15 +320,5 @@ impl ShardCommand {
             | ShardCommand::SetCell(..)
             | ShardCommand::Publish(_) => false,
         }
-    }
-}
-
-// === impl Changed ===
-
-impl std::ops::AddAssign for Changed {
-    fn add_assign(&mut self, other: Changed) {
-        self.added += other.added;
-        self.dropped += other.dropped;
-        self.unchanged += other.unchanged;
     }
 }

@@ -4,6 +4,7 @@
 //! the cluster's level (see `dnc_core::codec`); `DNC_GOLDEN=write cargo test -p dnc-core --test golden` writes it down. Before a
 //! change the file of the last release is kept beside it under that release's name: every file here must open, for good.
 
+mod commands;
 mod entries;
 mod values;
 
@@ -35,14 +36,14 @@ fn all() -> BTreeMap<String, Golden> {
         ("catalog-2".into(), golden(values::catalog_2())),
         ("catalog-4".into(), golden(values::catalog_4())),
         ("suppression".into(), golden(entries::suppression())),
-        ("trace".into(), golden((entries::suppression(), values::removal()))),
+        ("trace".into(), golden((entries::suppression(), commands::removal()))),
         ("exemption".into(), golden(entries::exemption())),
-        ("kept-exemption".into(), golden((entries::exemption(), Some(values::removal())))),
-        ("counts".into(), golden(values::counts())),
+        ("kept-exemption".into(), golden((entries::exemption(), Some(commands::removal())))),
+        ("counts".into(), golden(commands::counts())),
     ]);
     all.extend(values::changes().into_iter().zip(1..).map(|(change, at)| (format!("change-{at:02}"), golden(change))));
     all.extend(
-        values::commands().into_iter().zip(1..).map(|(change, at)| (format!("command-{at:02}"), golden(change))),
+        commands::commands().into_iter().zip(1..).map(|(change, at)| (format!("command-{at:02}"), golden(change))),
     );
     all
 }

@@ -1,4 +1,4 @@
-//! One value of each stored type, with something in every field, and of each variant.
+//! One value of each type that the catalog stores, with something in every field, and of each variant.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -6,20 +6,15 @@ use std::sync::Arc;
 use dnc_core::access::{KeyId, KeyRecord, Keys, Role};
 use dnc_core::area::Area;
 use dnc_core::audit::{Actor, Audit, OpenLog, Policy, Recording, Waiting};
-use dnc_core::block::{Block, BlockBuilder, BlockId};
 use dnc_core::catalog::{
     Catalog, Change, Duty, Founding, Lineage, Move, Moves, NewRegistry, NextIds, Node, NodeAddresses, PastPlan, Plan,
     Purpose, Recoveries, Recovery, Repair, RestorePart, Restored, Restoring, ShardMap, Survivor,
 };
-use dnc_core::cell::{Cell, CellName};
-use dnc_core::command::{Addition, Attribution, Edit, Run, ShardCommand};
-use dnc_core::counts::Counts;
 use dnc_core::exemption::Months;
 use dnc_core::feed::{FeedEntry, Item, OptOutChange, OptOutState, Violation};
 use dnc_core::ids::{Position, RegistryId, RequestId, ShardId, TenantId, VersionId};
 use dnc_core::listfile::Format;
 use dnc_core::number::PhoneNumber;
-use dnc_core::record::Record;
 use dnc_core::registry::{
     Claim, Content, Coverage, Extent, Fetch, Guard, LoadReport, Outcome, Reading, Registry, RegistryKind, Schedule,
     SealedKey, Settings, Source, SyncRecord, SyncState, Trigger, Version, VersionState, Waiver,
@@ -27,12 +22,9 @@ use dnc_core::registry::{
 use dnc_core::release::Release;
 use dnc_core::rule::{Pattern, Rule};
 use dnc_core::shared_map::SharedMap;
-use dnc_core::suppression::Removal;
 use dnc_core::tenant::{AreaSet, Holds, Requires, Tenant, Terms};
 use dnc_core::webhook::{Direction, EventFilter, Inbound, Outbound, Provider, Webhook};
 use jiff::civil::date;
-
-use crate::entries::{exemption, suppression};
 
 pub const REGISTRY: RegistryId = RegistryId(7);
 pub const TENANT: TenantId = TenantId(3);
@@ -305,7 +297,7 @@ fn webhook(is_outbound: bool) -> Box<Webhook> {
     Box::new(Webhook { id: RequestId(6), edition: 2, secret, direction })
 }
 
-fn feed_entry(number: PhoneNumber) -> FeedEntry {
+pub fn feed_entry(number: PhoneNumber) -> FeedEntry {
     let (id, tenant) = (RequestId(8), TENANT);
     let change = OptOutChange {
         tenant,
@@ -324,7 +316,7 @@ fn feed_entry(number: PhoneNumber) -> FeedEntry {
     }
 }
 
-fn actor() -> Actor {
+pub fn actor() -> Actor {
     Actor { key: "ops 9".into(), router: "r:7400".into(), at_ms: 5 }
 }
 
@@ -443,92 +435,5 @@ pub fn changes() -> Vec<Change> {
         Change::SetWebhook { tenant: TENANT, name: "crm".into(), webhook: webhook(true) },
         Change::SetWebhook { tenant: TENANT, name: "sms".into(), webhook: webhook(false) },
         Change::RemoveWebhook { tenant: TENANT, name: "crm".into() },
-    ]
-}
-
-pub fn removal() -> Removal {
-    Removal { request: Some(RequestId(1 << 99)), reason: "asked".into(), removed_by: "agent".into(), removed_ms: 6 }
-}
-
-pub fn counts() -> Counts {
-    Counts {
-        checks: 1,
-        clear: 2,
-        listed: 3,
-        unknown: BTreeMap::from([("stale".into(), 4)]),
-        reasons: BTreeMap::from([("consumer_opt_out".into(), 5)]),
-        exempted: 6,
-        errors: 7,
-        micros: 8,
-        requests: 9,
-        suppressions_added: 10,
-        suppressions_removed: 11,
-        gate: BTreeMap::new(),
-    }
-}
-
-fn block(lines: u16) -> Block {
-    let mut builder = BlockBuilder::new();
-    for line in 0..lines {
-        builder.insert(line * 3).expect("a line");
-    }
-    builder.build()
-}
-
-pub fn commands() -> Vec<ShardCommand> {
-    let (request, registry, tenant, version) = (RequestId(1 << 98), REGISTRY, TENANT, VersionId(9));
-    let number = number();
-    let addition = || Addition { number, registry, suppression: suppression() };
-    let ancestry = || vec![VersionId(8), VersionId(3)];
-    let day = date(2026, 11, 9);
-    vec![
-        ShardCommand::Suppress(addition()),
-        ShardCommand::SuppressMany { request, additions: vec![addition()] },
-        ShardCommand::Release { request, number, registry, tenant, entries: vec![RequestId(5)], removal: removal() },
-        ShardCommand::Verify { request, number, registry, tenant, verified_ms: 9 },
-        ShardCommand::Grant { number, exemption: exemption(), force: false },
-        ShardCommand::Revoke { request, number, tenant, exemptions: vec![RequestId(5)], removal: removal() },
-        ShardCommand::Sweep { now_ms: 9, limit: 500 },
-        ShardCommand::Count { request, tenant, day, counts: Box::new(counts()) },
-        ShardCommand::Stage {
-            registry,
-            version,
-            ancestry: ancestry(),
-            run: Run {
-                first: BlockId(1_201_000),
-                last: BlockId(1_201_999),
-                blocks: vec![(BlockId(1_201_555), block(3)), (BlockId(1_201_556), block(700))],
-            },
-        },
-        ShardCommand::Amend {
-            registry,
-            version,
-            ancestry: ancestry(),
-            edits: vec![Edit { block: BlockId(1_201_555), add: block(2), drop: Block::default() }],
-        },
-        ShardCommand::Seal { registry, version, ancestry: ancestry() },
-        ShardCommand::Drop { registry, version },
-        ShardCommand::Prune { registry, keep: ancestry(), from: BlockId(1_201_000), limit: 500 },
-        ShardCommand::Barrier { revision: 41 },
-        ShardCommand::Restore {
-            records: vec![
-                Record::Suppression { number, registry, suppression: suppression(), removal: Some(removal()) },
-                Record::Exemption { number, exemption: exemption(), removal: None },
-                Record::Counts { tenant, day, counts: Box::new(counts()) },
-            ],
-        },
-        ShardCommand::Claim { request, content: 1 << 97 },
-        ShardCommand::Unclaim { request },
-        ShardCommand::GrantMany { grants: vec![(number, exemption())] },
-        ShardCommand::RevokeMany { tenant, exemptions: vec![(number, RequestId(5))], removal: removal() },
-        ShardCommand::Erase { number, tenant, dry_run: false },
-        ShardCommand::Attributed {
-            by: Attribution { actor: actor(), is_audited: true },
-            command: Box::new(ShardCommand::Suppress(addition())),
-        },
-        ShardCommand::Record { batch: vec![1, 2], room: 9 },
-        ShardCommand::Trim { through: Position { term: 2, index: 9 } },
-        ShardCommand::SetCell(CellName::AuditHead, Cell { version: 3, bytes: vec![1, 2] }),
-        ShardCommand::Publish(feed_entry(number)),
     ]
 }

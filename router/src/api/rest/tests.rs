@@ -4,6 +4,7 @@ mod browser;
 mod catalog;
 mod cluster;
 mod document;
+mod idempotency;
 mod import;
 mod suppression;
 
@@ -416,63 +417,6 @@ async fn a_field_that_is_named_like_a_number_is_not_repeated() {
 }
 
 #[tokio::test]
-async fn a_write_that_is_repeated_with_its_key_is_done_once() {
-    let fake = Fake::founded();
-    let asked = json!({"phone_number": "2015550100", "reason": "asked", "added_by": "agent"});
-    let keyed = |tenant: &str, key: &str| {
-        let mut request = post("/api/v1/dnc/internal", &asked);
-        request.headers_mut().insert("idempotency-key", key.parse().expect("a header"));
-        request.headers_mut().insert("x-dnc-tenant", tenant.parse().expect("a header"));
-        request
-    };
-    let first = expect(&fake, keyed("default", "k-1"), StatusCode::CREATED).await;
-    let again = expect(&fake, keyed("default", "k-1"), StatusCode::CREATED).await;
-    let other = expect(&fake, keyed("default", "k-2"), StatusCode::CREATED).await;
-    assert_eq!(first["suppression_id"], again["suppression_id"]);
-    assert_ne!(first["suppression_id"], other["suppression_id"]);
-    expect_problem(&fake, keyed("nobody", "k-1"), StatusCode::NOT_FOUND).await;
-}
-
-#[tokio::test]
-async fn a_key_stands_for_one_body_until_what_it_asked_for_was_refused() {
-    let fake = Fake::founded();
-    let keyed = |mut request: Request<Body>| {
-        request.headers_mut().insert("idempotency-key", "k".parse().expect("a header"));
-        request
-    };
-    let entry = |number: &str, reason: &str| json!({"phone_number": number, "reason": reason, "added_by": "a"});
-    let purchase = |number: &str, proof: &str| {
-        json!({
-            "phone_number": number, "ground": "purchase", "since": "2026-01-31", "granted_by": "a", "proof": proof,
-        })
-    };
-    let rule = |pattern: &str, about: &str| json!({"type": "prefix", "pattern": pattern, "description": about});
-    let bulk = |numbers: &[&str]| json!({"items": numbers.iter().map(|n| entry(n, "r")).collect::<Vec<_>>()});
-    for (path, done, first, others) in [
-        // Another number lies in another shard.
-        ("internal", 201, entry("2015550100", "r"), [entry("2125550100", "r"), entry("2015550100", "s")]),
-        ("exemptions", 201, purchase("2015550100", "1"), [purchase("2125550100", "1"), purchase("2015550100", "2")]),
-        ("suppression/rules", 201, rule("201555", "a"), [rule("212555", "a"), rule("201555", "b")]),
-        ("suppression/bulk", 200, bulk(&["2015550101"]), [bulk(&["2125550101"]), bulk(&["2015550101", "2015550102"])]),
-    ] {
-        let path = format!("/api/v1/dnc/{path}");
-        let done = StatusCode::from_u16(done).expect("a status");
-        // What is refused gives the key back.
-        expect_problem(&fake, keyed(post(&path, &json!({"phone_number": "911"}))), StatusCode::BAD_REQUEST).await;
-        let answer = expect(&fake, keyed(post(&path, &first)), done).await;
-        for other in &others {
-            let problem = expect_problem(&fake, keyed(post(&path, other)), StatusCode::UNPROCESSABLE_ENTITY).await;
-            assert_eq!(problem["code"], "key-taken", "{path}");
-        }
-        assert_eq!(expect(&fake, keyed(post(&path, &first)), done).await, answer, "{path}");
-    }
-    // Parameters count as a body does.
-    let gone = |reason: &str| keyed(delete(&format!("/api/v1/dnc/internal/2015550100?reason={reason}")));
-    expect(&fake, gone("mistake"), StatusCode::OK).await;
-    expect_problem(&fake, gone("asked"), StatusCode::UNPROCESSABLE_ENTITY).await;
-}
-
-#[tokio::test]
 async fn a_rule_shows_numbers_that_it_lists_and_one_that_lists_none_is_refused() {
     let fake = Fake::founded();
     let path = "/api/v1/dnc/suppression/rules";
@@ -482,25 +426,6 @@ async fn a_rule_shows_numbers_that_it_lists_and_one_that_lists_none_is_refused()
     for (kind, pattern) in [("regex", "^212555"), ("regex", "212-555-[0-9]{4}"), ("prefix", "212011")] {
         let problem = expect_problem(&fake, rule(kind, pattern), StatusCode::BAD_REQUEST).await;
         assert_eq!(problem["errors"][0]["pointer"], "#/pattern", "{problem}");
-    }
-}
-
-#[tokio::test]
-async fn a_key_that_is_none_or_that_another_id_contradicts_is_refused() {
-    let fake = Fake::founded();
-    let asked = |id: &str| json!({"phone_number": "2015550100", "reason": "r", "added_by": "a", "request_id": id});
-    let long = "k".repeat(129);
-    let other_id = Uuid::now_v7().to_string();
-    for (key, id, pointer) in [
-        ("", "", "Idempotency-Key"),
-        ("a b", "", "Idempotency-Key"),
-        (long.as_str(), "", "Idempotency-Key"),
-        ("k", other_id.as_str(), "#/request_id"),
-    ] {
-        let mut request = post("/api/v1/dnc/internal", &asked(id));
-        request.headers_mut().insert("idempotency-key", key.parse().expect("a header"));
-        let problem = expect_problem(&fake, request, StatusCode::BAD_REQUEST).await;
-        assert_eq!(problem["errors"][0]["pointer"], pointer, "{problem}");
     }
 }
 
