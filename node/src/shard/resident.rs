@@ -4,9 +4,10 @@ use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
 
 use dnc_core::bits::{Bits, CHUNK, ones};
-use dnc_core::block::{Block, BlockId};
+use dnc_core::block::{Block, BlockId, LINES};
 use dnc_core::command::Seal;
 use dnc_core::number::PhoneNumber;
+use prefetch_index::prefetch_index;
 
 use super::quotients::{Known, Probe, Quotients};
 
@@ -25,6 +26,8 @@ pub struct Resident {
 
 /// Blocks have as many lines on average, at most, where their numbers are also kept as quotients: those take up to 341 bytes a block.
 const SPARSE: u64 = 64;
+/// Bytes.
+const HALF_CACHE_LINE: usize = 32;
 
 /// Checksum, numbers and bytes, kept with the blocks that they describe.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -107,8 +110,8 @@ impl Resident {
         self.block(number.block()).is_some_and(|block| block.contains(number.line()))
     }
 
-    /// First all blocks are looked for, then all lines: the memory that one needs is on its way while the others are looked for. Numbers that
-    /// come in order share their blocks with those before them.
+    /// First all blocks are looked for, then all lines are fetched, then read: the memory that one needs is on its way beside that of the
+    /// others. Numbers that come in order share their blocks with those before them.
     fn look_into_blocks(&self, numbers: &[PhoneNumber]) -> u64 {
         let mut blocks = [None; CHUNK];
         let mut before = None;
@@ -119,6 +122,10 @@ impl Resident {
                 _ => self.blocks.get(&id),
             };
             before = Some((id, *block));
+        }
+        // In a loop of its own: in the one above it would wait for each block before it asks for the next.
+        for (block, number) in blocks.iter().zip(numbers) {
+            block.iter().for_each(|block| fetch(block, number.line()));
         }
         let holds = |(block, number): (&Option<&Block>, &PhoneNumber)| {
             block.is_some_and(|block: &Block| block.contains(number.line()))
@@ -157,6 +164,18 @@ impl Resident {
     pub fn bytes(&self) -> u64 {
         self.size.bytes
     }
+}
+
+/// Has the bytes brought from memory where a line is looked for first, without waiting for them: in a dense block its bit, in a sparse
+/// one the lines around its share of the length.
+#[inline]
+fn fetch(block: &Block, line: u16) {
+    let bytes = block.as_bytes();
+    let at = bytes.len() * usize::from(line) / usize::from(LINES);
+    let around = if block.is_dense() { 0 } else { HALF_CACHE_LINE };
+    // What lies beyond the end is asked for in vain, and never read.
+    prefetch_index(bytes, at.saturating_sub(around));
+    prefetch_index(bytes, at + around);
 }
 
 fn in_order(blocks: &Blocks) -> Vec<BlockId> {
