@@ -1,12 +1,16 @@
-//! Files of opt-outs and exemptions that take several requests.
+//! Opt-outs and exemptions in bulk: files that take several requests, and shards that cannot write.
 
 use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
 use dnc_client::Client;
-use dnc_proto::v1::{AddSuppressionRequest, BulkAddSuppressionsRequest};
+use dnc_core::ids::ShardId;
+use dnc_core::number::PhoneNumber;
+use dnc_proto::v1::suppression_service_client::SuppressionServiceClient;
+use dnc_proto::v1::{AddSuppressionRequest, BulkAddSuppressionsRequest, CheckResponse, Verdict, WriteOutcome};
 use dnc_tests::binary::dnc;
-use dnc_tests::cluster::{Dev, url};
+use dnc_tests::cluster::{Cluster, Dev, Loopback, READY_LIMIT, Size, url};
+use dnc_tests::wait::until;
 use serde_json::Value;
 use tempfile::TempDir;
 use tokio::process::Command;
@@ -51,6 +55,11 @@ fn numbers(count: usize) -> impl Iterator<Item = String> {
     (0..count).map(|at| format!("+1201{}{:04}", 220 + at % 80, at / 80))
 }
 
+fn item(phone_number: String) -> AddSuppressionRequest {
+    let (reason, added_by) = ("asked".into(), "tests".into());
+    AddSuppressionRequest { phone_number, reason, added_by, ..AddSuppressionRequest::default() }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_file_that_is_sent_again_adds_nothing_with_its_request_id_or_without() -> Result<()> {
     let prompt = Prompt::with("phone_number", numbers(7_500)).await?;
@@ -68,12 +77,6 @@ async fn a_file_that_is_sent_again_adds_nothing_with_its_request_id_or_without()
 async fn a_load_that_the_first_release_began_goes_on_and_adds_nothing_twice() -> Result<()> {
     let prompt = Prompt::with("phone_number", numbers(4_500)).await?;
     let (client, id) = (Client::new([url(prompt.cluster.grpc())])?, Uuid::now_v7());
-    let item = |phone_number| AddSuppressionRequest {
-        phone_number,
-        reason: "asked".into(),
-        added_by: "tests".into(),
-        ..AddSuppressionRequest::default()
-    };
     for part in 0..2 {
         let items = numbers(4_500).skip(part * 2_000).take(2_000).map(item).collect();
         let request_id = Uuid::from_u128(id.as_u128() ^ part as u128).to_string();
@@ -89,15 +92,67 @@ async fn a_load_that_the_first_release_began_goes_on_and_adds_nothing_twice() ->
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rows_with_long_texts_all_get_in() -> Result<()> {
     let text = "x".repeat(1_000);
-    let rows = numbers(7_000).map(|number| format!("{number},{text},{text}"));
+    let rows = numbers(6_000).map(|number| format!("{number},{text},{text}"));
     let prompt = Prompt::with("phone_number,notes,source", rows).await?;
     prompt.run(&ADD.replace("asked", &text)).await?;
-    prompt.holds("suppress", 7_000).await?;
+    prompt.holds("suppress", 6_000).await?;
 
-    let rows = numbers(7_000).map(|number| format!("{},2026-01-31,{text},{text}\n", number.replace("+1201", "+1202")));
-    let file = format!("phone_number,consent_date,notes,proof\n{}", rows.collect::<String>());
+    let rows =
+        numbers(6_000).map(|number| format!("{},2026-01-31,{text},{text},{text}\n", number.replace("+1201", "+1202")));
+    let file = format!("phone_number,consent_date,notes,proof,source\n{}", rows.collect::<String>());
     std::fs::write(prompt.folder.path().join("file.csv"), file)?;
-    prompt.run(&format!("exempt import file.csv --granted-by tests --source {text}")).await?;
-    prompt.holds("exempt", 7_000).await?;
+    prompt.run("exempt import file.csv --granted-by tests").await?;
+    prompt.holds("exempt", 6_000).await?;
     prompt.cluster.end().await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn shards_without_a_majority_keep_no_item_of_the_others_out_and_take_theirs_when_they_are_back() -> Result<()> {
+    let mut cluster = Cluster::start_in(Size { meta: 1, nodes: 4, routers: 1 }, &mut Loopback).await?;
+    let (router, map) = (cluster.router(0).await?, cluster.catalog().await?.shard_map);
+    let gone = [cluster.node_id(0).await?, cluster.node_id(1).await?];
+    let asked: Vec<String> = numbers(7_000).collect();
+    let mut has_majority = Vec::new();
+    for number in &asked {
+        let replicas = map.replicas(ShardId(PhoneNumber::parse(number)?.block().shard(map.shards())));
+        has_majority.push(!gone.iter().all(|node| replicas.contains(node)));
+    }
+    ensure!(has_majority.contains(&true) && has_majority.contains(&false), "the test needs shards of both kinds");
+
+    let items = asked.iter().cloned().map(item).collect();
+    let bulk = BulkAddSuppressionsRequest { items, partial: false, request_id: Uuid::now_v7().to_string() };
+    // One request, without the repetitions of `Client`.
+    let acknowledged = async || -> Result<Vec<bool>> {
+        let answer = SuppressionServiceClient::new(router.channel()).bulk_add_suppressions(bulk.clone()).await?;
+        Ok(answer.get_ref().results.iter().map(|result| result.outcome() == WriteOutcome::Acknowledged).collect())
+    };
+    cluster.nodes[0].kill9()?;
+    cluster.nodes[1].kill9()?;
+    let single = &asked[has_majority.iter().position(|has| *has).context("there is one")?];
+    let taken = until(READY_LIMIT, "the items of all shards with a majority to be acknowledged", || async {
+        // After a single write the commands of bulks are short, and take turns.
+        router.suppress(&format!("{}9999", &single[..8]), "").await?;
+        let taken = acknowledged().await?;
+        let pairs = || taken.iter().zip(&has_majority);
+        let is_settled = pairs().any(|(taken, has)| taken > has) || pairs().all(|(taken, has)| taken == has);
+        Ok(is_settled.then_some(taken))
+    });
+    ensure!(taken.await? == has_majority, "a shard without a majority acknowledged");
+
+    cluster.nodes[0].run()?;
+    cluster.nodes[1].run()?;
+    until(READY_LIMIT, "all items to be acknowledged", || async {
+        Ok((!acknowledged().await?.contains(&false)).then_some(()))
+    })
+    .await?;
+    for some in asked.chunks(1_000) {
+        until(READY_LIMIT, "all numbers to be listed, each by one entry", || async {
+            let results = router.bulk(some).await?.results;
+            let entries = |result: &CheckResponse| result.evidence.iter().filter(|evidence| evidence.listed).count();
+            let once = results.iter().filter(|result| result.verdict() == Verdict::Listed && entries(result) == 1);
+            Ok((once.count() == some.len()).then_some(()))
+        })
+        .await?;
+    }
+    cluster.passed()
 }

@@ -1,4 +1,5 @@
-//! The items of a bulk as commands to their shards. Each shard has a queue of its own, so one that does not answer holds no other up.
+//! The items of a bulk as commands to their shards. Each shard has a queue of its own, so one that does not answer keeps no item of
+//! another out. It may delay them: each of its commands holds the [room](super::room) for up to a second.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -9,8 +10,9 @@ use tokio::time::Instant;
 
 use super::room::BulkRoom;
 
-/// Shards that a bulk writes to at a time, and its commands that wait for each or are under way.
+/// Shards that a bulk writes to at a time. Where so many do not answer, the items of those behind them are not begun.
 const SHARDS_AT_ONCE: usize = 64;
+/// Its commands that wait for a shard or are under way.
 const COMMANDS_AT_ONCE: usize = 4;
 
 /// Has `write` send all items, a command at a time as the room lets it. What came of each command, in no order.
