@@ -47,7 +47,7 @@ pub struct Lines {
 }
 
 /// What a whole file has.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct Extent {
     pub numbers: u64,
     /// Bytes in the cells of its longest row.
@@ -212,7 +212,7 @@ mod tests {
         std::fs::write(&path, "2015550100\n2012115501\n").unwrap();
         let refused = check(&path, &Options::default(), false, None).await.unwrap_err().to_string();
         assert!(refused.contains("line 2: not a North American exchange"), "{refused}");
-        assert_eq!(check(&path, &Options::default(), true, None).await.unwrap(), 2);
+        assert_eq!(check(&path, &Options::default(), true, None).await.unwrap().numbers, 2);
     }
 
     #[tokio::test]
