@@ -101,7 +101,7 @@ async fn rows_with_long_texts_all_get_in() -> Result<()> {
         numbers(6_000).map(|number| format!("{},2026-01-31,{text},{text},{text}\n", number.replace("+1201", "+1202")));
     let file = format!("phone_number,consent_date,notes,proof,source\n{}", rows.collect::<String>());
     std::fs::write(prompt.folder.path().join("file.csv"), file)?;
-    prompt.run("exempt import file.csv --granted-by tests").await?;
+    prompt.run("exempt import file.csv --granted-by tests --source shop").await?;
     prompt.holds("exempt", 6_000).await?;
     prompt.cluster.end().await
 }
