@@ -123,9 +123,11 @@ impl Resident {
             };
             before = Some((id, *block));
         }
-        // In a loop of its own: in the one above it would wait for each block before it asks for the next.
-        for (block, number) in blocks.iter().zip(numbers) {
-            block.iter().for_each(|block| fetch(block, number.line()));
+        // Numbers in order that all lie in one block need few lines of memory, one after the other.
+        if numbers.first().map(|number| number.block()) != numbers.last().map(|number| number.block()) {
+            for (block, number) in blocks.iter().zip(numbers) {
+                block.iter().for_each(|block| fetch(block, number.line()));
+            }
         }
         let holds = |(block, number): (&Option<&Block>, &PhoneNumber)| {
             block.is_some_and(|block: &Block| block.contains(number.line()))
