@@ -9,7 +9,8 @@ use dnc_core::number::PhoneNumber;
 use dnc_proto::v1::suppression_service_client::SuppressionServiceClient;
 use dnc_proto::v1::{AddSuppressionRequest, BulkAddSuppressionsRequest, CheckResponse, Verdict, WriteOutcome};
 use dnc_tests::binary::dnc;
-use dnc_tests::cluster::{Cluster, Dev, Loopback, READY_LIMIT, Size, url};
+use dnc_tests::cluster::{Cluster, Dev, LoopbackWith, READY_LIMIT, Size, url};
+use dnc_tests::process::Role;
 use dnc_tests::wait::until;
 use serde_json::Value;
 use tempfile::TempDir;
@@ -108,9 +109,15 @@ async fn rows_with_long_texts_all_get_in() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn shards_without_a_majority_keep_no_item_of_the_others_out_and_take_theirs_when_they_are_back() -> Result<()> {
-    let mut cluster = Cluster::start_in(Size { meta: 1, nodes: 4, routers: 1 }, &mut Loopback).await?;
+    // Or the first three that come get all shards.
+    let mut on_four = LoopbackWith(Role::Meta, "DNC_INITIAL_NODES", "4");
+    let mut cluster = Cluster::start_in(Size { meta: 1, nodes: 4, routers: 1 }, &mut on_four).await?;
     let (router, map) = (cluster.router(0).await?, cluster.catalog().await?.shard_map);
-    let gone = [cluster.node_id(0).await?, cluster.node_id(1).await?];
+    let gone = &map.replicas(ShardId(0))[..2];
+    let mut victims = Vec::new();
+    for node in 0..4 {
+        victims.extend(gone.contains(&cluster.node_id(node).await?).then_some(node));
+    }
     let asked: Vec<String> = numbers(7_000).collect();
     let mut has_majority = Vec::new();
     for number in &asked {
@@ -126,8 +133,7 @@ async fn shards_without_a_majority_keep_no_item_of_the_others_out_and_take_their
         let answer = SuppressionServiceClient::new(router.channel()).bulk_add_suppressions(bulk.clone()).await?;
         Ok(answer.get_ref().results.iter().map(|result| result.outcome() == WriteOutcome::Acknowledged).collect())
     };
-    cluster.nodes[0].kill9()?;
-    cluster.nodes[1].kill9()?;
+    victims.iter().try_for_each(|node| cluster.nodes[*node].kill9())?;
     let single = &asked[has_majority.iter().position(|has| *has).context("there is one")?];
     let taken = until(READY_LIMIT, "the items of all shards with a majority to be acknowledged", || async {
         // After a single write the commands of bulks are short, and take turns.
@@ -139,8 +145,7 @@ async fn shards_without_a_majority_keep_no_item_of_the_others_out_and_take_their
     });
     ensure!(taken.await? == has_majority, "a shard without a majority acknowledged");
 
-    cluster.nodes[0].run()?;
-    cluster.nodes[1].run()?;
+    victims.iter().try_for_each(|node| cluster.nodes[*node].run())?;
     until(READY_LIMIT, "all items to be acknowledged", || async {
         Ok((!acknowledged().await?.contains(&false)).then_some(()))
     })
