@@ -1,6 +1,7 @@
 //! A bloom filter of fixed size in which all bits of a number lie in one line of the processor's cache: looking for a
 //! number waits for memory once, however large the filter is. That costs a quarter more bits than if they lay anywhere.
 
+use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use dnc_core::number::PhoneNumber;
@@ -8,6 +9,8 @@ use prefetch_index::prefetch_index;
 
 /// Words in a line. A number has one bit in each.
 const WORDS: usize = 8;
+/// Those that are looked at for every number.
+const FIRST_WORDS: usize = 3;
 /// Numbers for which one line is made: 24 bits for each, so that one of 11,000 other numbers gets through.
 const NUMBERS_IN_LINE: usize = 21;
 
@@ -18,11 +21,9 @@ pub struct Lines(Box<[Line]>);
 #[repr(align(64))]
 struct Line([AtomicU64; WORDS]);
 
-/// Where a number has its bits.
-struct Place {
-    line: usize,
-    bits: [u64; WORDS],
-}
+/// Where a number has its bits: the high bits of its hash say in which line, and six for each word which bit of it.
+#[derive(Clone, Copy)]
+struct Place(u64);
 
 // === impl Lines ===
 
@@ -38,25 +39,25 @@ impl Lines {
         if self.contains(number) {
             return true;
         }
-        let place = self.place(number);
-        let set = |(word, bit): (&AtomicU64, u64)| word.fetch_or(bit, Ordering::Release) & bit != 0;
-        self.0[place.line].0.iter().zip(place.bits).map(set).fold(true, |all, one| all & one)
+        let place = Place::of(number);
+        let line = &self.0[place.line(self.0.len())].0;
+        let set = |word: usize| line[word].fetch_or(1 << place.bit(word), Ordering::Release) >> place.bit(word);
+        (0..WORDS).map(set).fold(1, |all, one| all & one) == 1
     }
 
     /// Has the line of a number brought from memory, without waiting for it.
     #[inline]
     pub fn fetch(&self, number: PhoneNumber) {
-        prefetch_index(&self.0, self.place(number).line);
+        prefetch_index(&self.0, Place::of(number).line(self.0.len()));
     }
 
     /// Whether a number may have been put in; if not, it was not.
     #[inline]
     pub fn contains(&self, number: PhoneNumber) -> bool {
-        let place = self.place(number);
-        let line = &self.0[place.line].0;
-        let missing = |word: usize| !line[word].load(Ordering::Acquire) & place.bits[word];
+        let place = Place::of(number);
+        let line = &self.0[place.line(self.0.len())];
         // Three words rule out 49 of 50 other numbers, so that the processor seldom guesses this branch wrong.
-        missing(0) | missing(1) | missing(2) == 0 && (3..WORDS).all(|word| missing(word) == 0)
+        line.has(place, 0..FIRST_WORDS) && line.has_rest(place)
     }
 
     /// The share of other numbers that gets through once so many are in.
@@ -77,23 +78,46 @@ impl Lines {
     pub fn bytes(&self) -> usize {
         std::mem::size_of_val(&*self.0)
     }
+}
 
+// === impl Line ===
+
+impl Line {
+    /// Whether the bits in these words are all set; without a branch.
     #[inline]
-    fn place(&self, number: PhoneNumber) -> Place {
-        let hash = hash(number);
-        // The high bits say which line, six bits for each word which bit.
-        let line = (u128::from(hash) * self.0.len() as u128) >> 64;
-        Place { line: line as usize, bits: std::array::from_fn(|word| 1 << ((hash >> (6 * word)) & 63)) }
+    fn has(&self, place: Place, words: Range<usize>) -> bool {
+        words.fold(1, |all, word| all & self.0[word].load(Ordering::Acquire) >> place.bit(word)) == 1
+    }
+
+    /// Apart from the loop of a check, which then is short enough for the processor to have many numbers under way.
+    #[cold]
+    fn has_rest(&self, place: Place) -> bool {
+        self.has(place, FIRST_WORDS..WORDS)
     }
 }
 
-/// The finaliser of SplitMix64 (Steele, Lea and Flood 2014): fixed, well mixed, and cheap.
-#[inline]
-fn hash(number: PhoneNumber) -> u64 {
-    let mut z = number.to_u64().wrapping_add(0x9e37_79b9_7f4a_7c15);
-    z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    z ^ (z >> 31)
+// === impl Place ===
+
+impl Place {
+    /// By the finaliser of SplitMix64 (Steele, Lea and Flood 2014): fixed, well mixed, and cheap.
+    #[inline]
+    fn of(number: PhoneNumber) -> Place {
+        let mut z = number.to_u64().wrapping_add(0x9e37_79b9_7f4a_7c15);
+        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        Place(z ^ (z >> 31))
+    }
+
+    /// Which of so many lines.
+    #[inline]
+    fn line(self, lines: usize) -> usize {
+        ((u128::from(self.0) * lines as u128) >> 64) as usize
+    }
+
+    #[inline]
+    fn bit(self, word: usize) -> u64 {
+        (self.0 >> (6 * word)) & 63
+    }
 }
 
 #[cfg(test)]
