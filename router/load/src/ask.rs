@@ -37,9 +37,10 @@ pub struct Client {
 
 /// A `CheckResponse` of which only the verdict is read; without one the number had an error.
 #[derive(Clone, PartialEq, Message)]
-struct Checked {
+pub struct Checked {
+    /// A [`Verdict`].
     #[prost(enumeration = "Verdict", tag = "2")]
-    verdict: i32,
+    pub verdict: i32,
 }
 
 /// A `BulkCheckResponse` of such.
@@ -104,7 +105,7 @@ impl Client {
                 tally.checked(begun, &asked, answer.results.iter().map(Checked::verdict))
             }
             Way::Unary | Way::Stream(_) => {
-                let (begun, answer): (_, Checked) = self.answer(&request(asked[0])).await?;
+                let (begun, answer): (_, Checked) = self.answer(&asked[0].request()).await?;
                 tally.checked(begun, &asked, [answer.verdict()].into_iter())
             }
         }
@@ -137,7 +138,7 @@ impl Client {
         while window.goes_on() {
             while under_way.len() < in_flight {
                 let asked = draw();
-                call.ask(&request(asked));
+                call.ask(&asked.request());
                 under_way.push_back((asked, Instant::now()));
             }
             let answer: Checked = loop {
@@ -156,12 +157,17 @@ impl Client {
     }
 }
 
-async fn within<T>(limit: Duration, call: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
-    timeout(limit, call).await.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer in time")))
+// === impl Query ===
+
+impl Query {
+    /// A single check of it.
+    pub fn request(self) -> CheckRequest {
+        CheckRequest { phone_number: text(self), ..CheckRequest::default() }
+    }
 }
 
-fn request(asked: Query) -> CheckRequest {
-    CheckRequest { phone_number: text(asked), ..CheckRequest::default() }
+async fn within<T>(limit: Duration, call: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
+    timeout(limit, call).await.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer in time")))
 }
 
 /// E.164.

@@ -11,7 +11,7 @@ mod caller;
 mod connection;
 mod tally;
 
-pub use self::ask::{Client, Way};
+pub use self::ask::{Checked, Client, Way};
 pub use self::caller::{Caller, dial};
 pub use self::tally::{Tally, Verdicts, Window};
 

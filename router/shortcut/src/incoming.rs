@@ -46,7 +46,7 @@ impl Incoming {
         Incoming {
             forwarded: Forwarded::default(),
             passing: PREFACE.len(),
-            headers: Decoder::new(),
+            headers: Decoder::default(),
             block: None,
             plain: Vec::new(),
             is_over: false,

@@ -9,9 +9,9 @@
 
 pub mod call;
 mod forwarded;
-mod frame;
+pub mod frame;
 pub mod framing;
-mod hpack;
+pub mod hpack;
 mod incoming;
 mod outgoing;
 mod queue;

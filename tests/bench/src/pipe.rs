@@ -5,6 +5,9 @@ use dnc_load::dial;
 use dnc_tls::{CaFile, Connection, Protocol};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
+/// Room for what is read at a time, bytes. A vector by itself would make room for 64.
+const READ: usize = 16 << 10;
+
 /// A connection with both its buffers.
 pub struct Pipe {
     stream: Connection,
@@ -21,7 +24,12 @@ impl Pipe {
     pub async fn connect(port: u16, ca: Option<&CaFile>) -> Result<Self> {
         // What is spoken is named to servers of HTTP; others do not ask.
         let stream = dial(&format!("127.0.0.1:{port}"), ca, Protocol::Http).await.context("connect to the server")?;
-        Ok(Self { stream, out: Vec::new(), buffer: Vec::new(), read: 0 })
+        Ok(Self::of(stream))
+    }
+
+    /// Nothing is sent yet, and nothing has come.
+    pub fn of(stream: Connection) -> Self {
+        Self { stream, out: Vec::new(), buffer: Vec::new(), read: 0 }
     }
 
     /// Sends what is to be sent.
@@ -49,6 +57,7 @@ impl Pipe {
     pub async fn more(&mut self) -> Result<()> {
         self.buffer.drain(..self.read);
         self.read = 0;
+        self.buffer.reserve(READ);
         ensure!(self.stream.read_buf(&mut self.buffer).await? > 0, "the server closed the connection");
         Ok(())
     }

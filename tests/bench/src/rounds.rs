@@ -54,7 +54,7 @@ enum PeerHow {
 }
 
 /// All of them.
-pub static WORKS: [Work; 5] = [
+pub static WORKS: [Work; 6] = [
     Work {
         name: "packed_bulk",
         what: "PackedCheck of 1,000",
@@ -78,6 +78,12 @@ pub static WORKS: [Work; 5] = [
             Peer { name: "Redis SISMEMBER, one by one", how: PeerHow::Redis(redis::How::Each(1)) },
             Peer { name: "PostgreSQL by primary key", how: PeerHow::Postgres(postgres::How::One) },
         ],
+    },
+    Work {
+        name: "unary_frames",
+        what: "Check, 64 at a time, client by hand",
+        ours: ours::How::Frames(16),
+        peers: &[Peer { name: "Redis SISMEMBER, one by one", how: PeerHow::Redis(redis::How::Each(1)) }],
     },
     Work {
         name: "json_bulk",

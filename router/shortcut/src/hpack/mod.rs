@@ -22,12 +22,13 @@ pub struct Decoder {
 
 // === impl Decoder ===
 
-impl Decoder {
-    /// Nothing read yet.
-    pub fn new() -> Decoder {
+impl Default for Decoder {
+    fn default() -> Decoder {
         Decoder { table: Table::new(), text: Vec::new() }
     }
+}
 
+impl Decoder {
     /// Shows each field of a header block, name and value.
     pub fn decode(&mut self, block: &[u8], mut each: impl FnMut(&[u8], &[u8])) -> Result<(), Damaged> {
         let mut rest = block;
@@ -165,7 +166,7 @@ mod tests {
             "8287 85bf 4088 25a8 49e9 5ba9 7d7f 8925 a849 e95b b8e8 b4bf",
         ];
         for [first, second, third] in [plain, coded] {
-            let mut decoder = Decoder::new();
+            let mut decoder = Decoder::default();
             let begin = [(":method", "GET"), (":scheme", "http"), (":path", "/"), (":authority", "www.example.com")];
             assert_eq!(read(&mut decoder, &bytes(first)), fields(&begin));
             let cached = [&begin[..], &[("cache-control", "no-cache")]].concat();
@@ -183,7 +184,7 @@ mod tests {
 
     #[test]
     fn the_oldest_fields_make_room_and_their_indexes_move() {
-        let mut decoder = Decoder::new();
+        let mut decoder = Decoder::default();
         // Room for two fields of two bytes each.
         let limit = [0x3f, 68 - 31];
         let say = |name: u8| [0x40, 1, name, 1, b'v'];
@@ -208,7 +209,7 @@ mod tests {
             &[0x3f, 0xe2, 0x1f],
         ];
         for block in damaged {
-            assert_eq!(read(&mut Decoder::new(), block), Err(Damaged), "{block:?}");
+            assert_eq!(read(&mut Decoder::default(), block), Err(Damaged), "{block:?}");
         }
     }
 
@@ -218,13 +219,13 @@ mod tests {
             let mut block = Vec::new();
             write(&mut block, &name, &value);
             let mut read = None;
-            let outcome = Decoder::new().decode(&block, |name, value| read = Some((name.to_vec(), value.to_vec())));
+            let outcome = Decoder::default().decode(&block, |name, value| read = Some((name.to_vec(), value.to_vec())));
             prop_assert_eq!((outcome, read), (Ok(()), Some((name, value))));
         }
 
         #[test]
         fn any_bytes_are_read_or_refused(blocks: Vec<Vec<u8>>) {
-            let mut decoder = Decoder::new();
+            let mut decoder = Decoder::default();
             for block in blocks {
                 let _ = decoder.decode(&block, |_, _| {});
             }

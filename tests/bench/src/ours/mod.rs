@@ -1,6 +1,7 @@
 //! A cluster: meta voters, nodes and a router, each its own process.
 
 mod entries;
+mod frames;
 mod guard;
 mod life;
 mod rest;
@@ -43,6 +44,8 @@ pub enum How {
     Stream(usize),
     /// `Check`, so many at a time on each connection.
     Unary(usize),
+    /// The same, in frames that are written by hand.
+    Frames(usize),
     /// `Check`, one after the other.
     Idle,
     /// REST, of so many numbers.
@@ -146,6 +149,10 @@ impl Ours {
             How::Packed(size) => (CONNECTIONS, BULKS, Way::Packed(size)),
             How::Stream(in_flight) => (STREAMS, 1, Way::Stream(in_flight)),
             How::Unary(at_once) => (CONNECTIONS, at_once, Way::Unary),
+            How::Frames(at_once) => {
+                let routers: Vec<_> = self.cluster.routers.iter().map(|router| router.grpc).collect();
+                return frames::ask(&routers, &self.dialer, at_once, drawn, window).await;
+            }
             How::Idle => (1, 1, Way::Unary),
             How::Json(size) => return rest::ask(&routers, &self.dialer, size, drawn, window).await,
         };
