@@ -21,6 +21,7 @@ mod live_index;
 mod loaded;
 mod machine;
 mod overlay;
+mod prefetch;
 mod prune;
 mod query;
 mod quotients;

@@ -8,8 +8,9 @@
 use dnc_core::bits::CHUNK;
 use dnc_core::block::{Block, BlockId, LINES};
 use dnc_core::number::PhoneNumber;
-use prefetch_index::prefetch_index;
 use wide::u8x16;
+
+use super::prefetch;
 
 /// The numbers of a list must lie less than 2^34 from each other: those of one country do, where all have the same length.
 const DOMAIN_BITS: u32 = 34;
@@ -95,7 +96,7 @@ impl Quotients {
             let near = number.to_u64().wrapping_sub(self.base);
             let place = scatter(near);
             let (cell, tag) = if near < DOMAIN { (self.cell_of(place), tag(place)) } else { (self.sharing, NOTHING) };
-            prefetch_index(&self.cells, cell);
+            prefetch::to_l1(&self.cells, cell);
             Probe { cell: cell as u32, tag }
         }));
     }

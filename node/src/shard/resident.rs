@@ -7,8 +7,8 @@ use dnc_core::bits::{Bits, CHUNK, ones};
 use dnc_core::block::{Block, BlockId, LINES};
 use dnc_core::command::Seal;
 use dnc_core::number::PhoneNumber;
-use prefetch_index::prefetch_index;
 
+use super::prefetch;
 use super::quotients::{Known, Probe, Quotients};
 
 type Blocks = HashMap<BlockId, Block, BuildHasherDefault<BlockHasher>>;
@@ -175,9 +175,8 @@ fn fetch(block: &Block, line: u16) {
     let bytes = block.as_bytes();
     let at = bytes.len() * usize::from(line) / usize::from(LINES);
     let around = if block.is_dense() { 0 } else { HALF_CACHE_LINE };
-    // What lies beyond the end is asked for in vain, and never read.
-    prefetch_index(bytes, at.saturating_sub(around));
-    prefetch_index(bytes, at + around);
+    prefetch::to_l1(bytes, at.saturating_sub(around));
+    prefetch::to_l1(bytes, at + around);
 }
 
 fn in_order(blocks: &Blocks) -> Vec<BlockId> {

@@ -5,7 +5,8 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use dnc_core::number::PhoneNumber;
-use prefetch_index::prefetch_index;
+
+use crate::shard::prefetch;
 
 /// Words in a line. A number has one bit in each.
 const WORDS: usize = 8;
@@ -48,7 +49,7 @@ impl Lines {
     /// Has the line of a number brought from memory, without waiting for it.
     #[inline]
     pub fn fetch(&self, number: PhoneNumber) {
-        prefetch_index(&self.0, Place::of(number).line(self.0.len()));
+        prefetch::to_l2(&self.0, Place::of(number).line(self.0.len()));
     }
 
     /// Whether a number may have been put in; if not, it was not.
