@@ -76,6 +76,9 @@ pub(crate) fn why(error: &io::Error) -> String {
         Error::NoCertificatesPresented => "it shows no certificate".into(),
         Error::InvalidMessage(_) => "it speaks in the clear, or no TLS 1.3".into(),
         Error::PeerIncompatible(_) => "it does not speak TLS 1.3".into(),
+        Error::NoApplicationProtocol | Error::AlertReceived(AlertDescription::NoApplicationProtocol) => {
+            "it speaks another protocol; gRPC and REST have a port each, usually 7400 and 7480".into()
+        }
         other => by_the_other(error).map_or_else(|| other.to_string(), |why| format!("it refuses us: {why}")),
     }
 }

@@ -198,7 +198,8 @@ async fn a_caller_from_outside_needs_the_ca_alone() {
     let trusted = CaFile::new(&files.ca);
     let mut connection = trusted.connect(&address, Protocol::Grpc).await.expect("connected");
     assert_eq!(exchange(&mut connection).await.expect("an answer"), 2);
-    assert!(trusted.connect(&address, Protocol::Http).await.is_err(), "another protocol is spoken there");
+    let why = trusted.connect(&address, Protocol::Http).await.expect_err("gRPC is spoken there").to_string();
+    assert!(why.contains("gRPC and REST have a port each"), "{why}");
     fs::write(folder.path().join("foreign.ca"), authority("one").pem()).expect("written");
     let foreign = CaFile::new(folder.path().join("foreign.ca"));
     let why = foreign.connect(&address, Protocol::Grpc).await.expect_err("foreign").to_string();
