@@ -79,7 +79,10 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
     }
     let go_elsewhere = ["DNC_ROUTER", "DNC_CONTEXT"].iter().any(|name| std::env::var_os(name).is_some())
         || Contexts::read().map_or(true, |saved| saved.current.is_some());
-    let banner = banner::text(&flags.data_dir, grpc.address, http.address, go_elsewhere);
+    let mut banner = banner::addresses(&flags.data_dir, grpc.address, http.address);
+    if !banner::goes_to_journal() {
+        banner = format!("{banner}\n\n{}", banner::example(grpc.address, http.address, go_elsewhere));
+    }
     output::line("starting three meta voters, three nodes and a router")?;
 
     let work = async {
