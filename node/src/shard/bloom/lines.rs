@@ -4,7 +4,6 @@
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use dnc_core::generate::mix;
 use dnc_core::number::PhoneNumber;
 
 use crate::shard::prefetch;
@@ -101,9 +100,13 @@ impl Line {
 // === impl Place ===
 
 impl Place {
+    /// By the finaliser of SplitMix64 (Steele, Lea and Flood 2014): fixed, well mixed, and cheap.
     #[inline]
     fn of(number: PhoneNumber) -> Place {
-        Place(mix(number.to_u64()))
+        let mut z = number.to_u64().wrapping_add(0x9e37_79b9_7f4a_7c15);
+        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        Place(z ^ (z >> 31))
     }
 
     /// Which of so many lines.
