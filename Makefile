@@ -5,8 +5,8 @@
 # Python writes no files beside its sources.
 export PYTHONDONTWRITEBYTECODE = 1
 export CARGO_TARGET_DIR ?= $(CURDIR)/target
-# Cargo links the library that deploy/rocksdb.sh builds, where there is one for this machine.
-ROCKSDB := $(shell CARGO_TARGET_DIR='$(CARGO_TARGET_DIR)' deploy/rocksdb.sh --where)
+# Cargo links the library that tools/rocksdb.sh builds, where there is one for this machine.
+ROCKSDB := $(shell CARGO_TARGET_DIR='$(CARGO_TARGET_DIR)' tools/rocksdb.sh --where)
 ifneq ($(ROCKSDB),)
 export ROCKSDB_LIB_DIR = $(ROCKSDB)
 export ROCKSDB_STATIC = 1
@@ -25,8 +25,8 @@ help:        ## say what there is
 	@grep -E '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/:.*## +/\t/' | expand -t 18
 
 setup:       ## install what a build needs and this machine lacks: clang, libclang; build RocksDB
-	@deploy/setup.sh
-	@deploy/rocksdb.sh
+	@tools/setup.sh
+	@tools/rocksdb.sh
 
 build: setup ## build the binary
 	cargo build --release --workspace --bin dnc
@@ -35,34 +35,34 @@ tools: setup ## build the binary and what measures and tries it: dnc-bench, dnc-
 	cargo build --release --workspace --bins
 
 pgo: tools   ## build a faster binary, guided by a profile of the bench's load; other targets take it as DNC=PATH
-	deploy/pgo.sh
+	tools/pgo.sh
 
 demo: build  ## run a cluster, load the sample lists, check some numbers; stays up until Ctrl-C
-	DNC=$(DNC) deploy/demo.sh
+	DNC=$(DNC) tools/demo.sh
 
 test: export DNC_TESTS_BINARY = $(abspath $(DNC))
 test: build  ## run all tests. ALL=1 for those too that are left to `make nightly`
-	@deploy/setup.sh --tests
+	@tools/setup.sh --tests
 	@if cargo nextest --version >/dev/null 2>&1; then set -x; cargo nextest run --workspace $(if $(ALL),--run-ignored all -E 'not test(write_this_release_down)'); else set -x; cargo test --workspace $(if $(ALL),-- --include-ignored --skip write_this_release_down); fi
 
 api-test: build ## hold a running router against its OpenAPI document: some minutes. EXAMPLES=50 to choose
-	DNC=$(DNC) deploy/schemathesis.sh
+	DNC=$(DNC) tools/schemathesis.sh
 
 client-test: build ## gRPC's own client by docs/grpc-service-config.json, against a router that is busy
-	DNC=$(DNC) "$$(deploy/python.sh deploy/grpc-client.txt)" deploy/grpc_client.py
+	DNC=$(DNC) "$$(tools/python.sh tools/grpc-client.txt)" tools/grpc_client.py
 
 test-console: build ## the console's types and lints, and its pages in Chromium; needs Node.js 20
-	@deploy/setup.sh --console
+	@tools/setup.sh --console
 	tests/console/run.sh lint
 	DNC=$(DNC) tests/console/run.sh test
 
 test-helm:   ## the chart by Helm's own engine, against Kubernetes' schemas; rules, alerts and runbooks
-	@deploy/setup.sh --rules
-	cd helm/tests && "$$(../../deploy/python.sh helm/tests/requirements.txt)" -m pytest -q -p no:cacheprovider --ignore=live --ignore=containers --ignore=kubernetes
+	@tools/setup.sh --rules
+	cd helm/tests && "$$(../../tools/python.sh helm/tests/requirements.txt)" -m pytest -q -p no:cacheprovider --ignore=live --ignore=containers --ignore=kubernetes
 
 test-dashboards: build ## every expression of every dashboard, against a Prometheus that scrapes a cluster
-	@deploy/setup.sh --rules
-	cd helm/tests && DNC=$(abspath $(DNC)) "$$(../../deploy/python.sh helm/tests/requirements.txt)" -m pytest -q -p no:cacheprovider --confcutdir=live live
+	@tools/setup.sh --rules
+	cd helm/tests && DNC=$(abspath $(DNC)) "$$(../../tools/python.sh helm/tests/requirements.txt)" -m pytest -q -p no:cacheprovider --confcutdir=live live
 
 test-chart: build ## the chart's pods as containers: replaced, grown, shrunk and started again under load; needs root
 	DNC=$(DNC) helm/tests/containers.sh
@@ -71,10 +71,10 @@ deb: build   ## the Debian package, from the binary that is built here. FAST=1 f
 	DNC=$(DNC) deploy/debian/build.sh
 
 test-deb: build ## the package on a clean Debian with systemd: install, use, upgrade, remove, purge; needs root
-	DNC=$(DNC) deploy/debian/test.sh
+	DNC=$(DNC) tools/debian/test.sh
 
 test-deb-image: build ## the image from the package alone; needs root
-	DNC=$(DNC) deploy/image/test-package.sh
+	DNC=$(DNC) tools/image/test-package.sh
 
 image: build ## the image, from the binary that is built here
 	DNC=$(DNC) deploy/image/build.sh
@@ -84,35 +84,35 @@ compose-up: image ## a secured cluster of ten containers with Prometheus, on loo
 	docker compose --file deploy/compose.yml up --detach --wait
 
 test-image: build ## the image and the Compose file, while containers are killed and cut off; needs root
-	DNC=$(DNC) deploy/image/test.sh
+	DNC=$(DNC) tools/image/test.sh
 
 test-kubernetes: build ## the chart on a real Kubernetes on this machine, changed under load; needs root. Builds Kubernetes once
-	DNC=$(DNC) deploy/kubernetes/test.sh
+	DNC=$(DNC) tools/kubernetes/test.sh
 
 lint: setup  ## formatting, clippy, and for new Python files ruff and mypy; warnings denied
 	cargo fmt --all --check
 	cargo clippy --workspace --all-targets -- -D warnings
-	"$$(deploy/python.sh deploy/lint.txt)" -m ruff check --no-cache
-	"$$(deploy/python.sh deploy/lint.txt)" -m mypy --cache-dir=/dev/null
+	"$$(tools/python.sh tools/lint.txt)" -m ruff check --no-cache
+	"$$(tools/python.sh tools/lint.txt)" -m mypy --cache-dir=/dev/null
 
 deny:        ## hold licences and sources of all dependencies against deny.toml
-	"$$(dirname "$$(deploy/python.sh deploy/cargo-deny.txt)")/cargo-deny" check bans licenses sources
+	"$$(dirname "$$(tools/python.sh tools/cargo-deny.txt)")/cargo-deny" check bans licenses sources
 
 areas:       ## hold the table of area codes against its source. ARGS=--write to make it anew
-	"$$(deploy/python.sh deploy/areas.txt)" deploy/areas.py core/src/place/areas.txt $(ARGS)
+	"$$(tools/python.sh tools/areas.txt)" tools/areas.py core/src/place/areas.txt $(ARGS)
 
 bench: build ## measure the parts, then a cluster in one process under load
 	cargo bench --workspace
-	DNC=$(DNC) deploy/bench.sh
+	DNC=$(DNC) tools/bench.sh
 
 bench-compare: tools ## a cluster against Redis and PostgreSQL, servers on core 1, load on core 0. NUMBERS=10000000 ROUNDS=15 NODES=1 to choose, SECURED=1 to measure it with TLS and keys too
-	@deploy/setup.sh --bench
-	DNC=$(DNC) deploy/bench-compare.sh
+	@tools/setup.sh --bench
+	DNC=$(DNC) tools/bench-compare.sh
 
 flame: WORKS = packed_bulk stream unary
 flame: tools ## flame graphs of a cluster under load, into docs/; needs root. WORKS=stream to choose
-	@deploy/setup.sh --flame
-	DNC=$(DNC) deploy/flame.sh $(WORKS)
+	@tools/setup.sh --flame
+	DNC=$(DNC) tools/flame.sh $(WORKS)
 
 bench-growth: tools ## what a check, a number and an import cost with ever more numbers and nodes, into docs/capacity.md. Quarter of an hour
 	DNC_TESTS_BINARY=$(DNC) $(BENCH) growth --json docs/growth.json --svg docs/growth.svg --markdown docs/capacity.md
@@ -125,22 +125,22 @@ bench-exemptions: tools ## the same for exemptions
 
 bench-audit: tools ## what the audit log costs, by turns; then ten minutes of recorded checks, a router killed, the archive verified
 	DNC_TESTS_BINARY=$(DNC) $(BENCH) --alone --audited --numbers 2000000 --rounds 9 --seconds 2
-	DNC=$(DNC) MINUTES=10 deploy/bench-audit.sh
+	DNC=$(DNC) MINUTES=10 tools/bench-audit.sh
 
 bench-events: tools ## 5,000 subscribers: their cost, how soon they hear, and that none misses an event when its router is killed
 	ulimit -n "$$(ulimit -Hn)"; DNC_TESTS_BINARY=$(DNC) $(BENCH) events
 
 bench-scaling: tools ## what a second core, node and router bring, into docs/capacity.md; needs root
-	@deploy/setup.sh --chaos
+	@tools/setup.sh --chaos
 	DNC_TESTS_BINARY=$(DNC) $(BENCH) scaling --markdown docs/capacity.md
 
 bench-national: tools ## the whole national registry on three replicas, into docs/performance.md. Takes 20 GB of disk for some minutes
 	DNC_TESTS_BINARY=$(DNC) $(BENCH) national --markdown docs/performance.md
 
 instructions: setup ## count the instructions of the inner loops against docs/instructions.json. ARGS=--write to write them down
-	@deploy/setup.sh --count
+	@tools/setup.sh --count
 	cargo build --release --workspace --examples
-	@deploy/instructions.py $(CARGO_TARGET_DIR)/release/examples/inner_loops docs/instructions.json $(ARGS)
+	@tools/instructions.py $(CARGO_TARGET_DIR)/release/examples/inner_loops docs/instructions.json $(ARGS)
 
 sim: SEEDS = 50
 sim: setup   ## a whole cluster in one thread and in simulated time, a seed decides all of it. SEEDS=1000 to choose
@@ -148,19 +148,19 @@ sim: setup   ## a whole cluster in one thread and in simulated time, a seed deci
 	$(SIM) run --seeds $(SEEDS) --from $(SEED)
 
 chaos: tools ## every fault against a real cluster, each on its own; needs root. SEED=7 MINUTES=2 to choose
-	@deploy/setup.sh --chaos
+	@tools/setup.sh --chaos
 	DNC_TESTS_BINARY=$(DNC) $(CHAOS) run --scenario all --seed $(SEED) --minutes $(MINUTES)
 
 chaos-smoke: MINUTES = 0.5
 chaos-smoke: build ## a few of them, in less than five minutes; needs root. MINUTES=0 for one round of each
-	@deploy/setup.sh --chaos
+	@tools/setup.sh --chaos
 	cargo build --release --workspace --bin dnc-chaos
 	DNC_TESTS_BINARY=$(DNC) $(CHAOS) run --scenario smoke --seed $(SEED) --minutes $(MINUTES)
 
 # The binary with the bugs is built first and put aside: what is called dnc in the end has none.
 chaos-mutants: override DNC = $(CARGO_TARGET_DIR)/release/dnc
 chaos-mutants: setup ## bugs planted on purpose, and which scenario finds each of them; needs root. SEEDS=3 to choose
-	@deploy/setup.sh --chaos
+	@tools/setup.sh --chaos
 	cargo build --release --workspace --bin dnc --features dnc-cli/planted-bugs
 	cp $(DNC) $(DNC)-planted
 	cargo build --release --workspace --bins

@@ -12,7 +12,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     // Nobody should wait for that without knowing why.
     println!("cargo::rerun-if-env-changed=ROCKSDB_LIB_DIR");
     if cfg!(target_os = "linux") && std::env::var_os("ROCKSDB_LIB_DIR").is_none() {
-        println!("cargo::warning=RocksDB is compiled file by file, in ten times the time: see deploy/rocksdb.sh");
+        println!("cargo::warning=RocksDB is compiled file by file, in ten times the time: see tools/rocksdb.sh");
     }
     Ok(())
 }

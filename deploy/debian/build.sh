@@ -14,7 +14,7 @@ cd "$(dirname "$0")/../.."
 target="$(realpath -m "${CARGO_TARGET_DIR:-target}")"
 DNC="${DNC:-$target/release/dnc}"
 OUT="${OUT:-$target/debian}"
-deploy/setup.sh --deb >&2
+tools/setup.sh --deb >&2
 
 version="$(sed -n '/^\[workspace.package\]/,/^$/s/^version = "\(.*\)"$/\1/p' Cargo.toml)"
 if [ "$("$DNC" --version | awk 'NR == 1 { print $2 }')" != "$version" ]; then

@@ -27,7 +27,7 @@ RUN apt-get update \
     && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY . .
-RUN eval "$(deploy/rocksdb.sh --env)" && cargo build --profile dist --package dnc-cli --bin dnc --locked
+RUN eval "$(tools/rocksdb.sh --env)" && cargo build --profile dist --package dnc-cli --bin dnc --locked
 
 FROM runtime
 COPY --from=build /src/target/dist/dnc /usr/local/bin/dnc

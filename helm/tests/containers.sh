@@ -5,13 +5,13 @@
 #   DNC    the binary (found in the target folder)
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-# shellcheck source=deploy/image/engine.sh
-. deploy/image/engine.sh
+# shellcheck source=tools/image/engine.sh
+. tools/image/engine.sh
 
 target="$(realpath -m "${CARGO_TARGET_DIR:-target}")"
 DNC="$(realpath "${DNC:-$target/release/dnc}")"
 export DNC
-python="$(deploy/python.sh helm/tests/requirements.txt)"
+python="$(tools/python.sh helm/tests/requirements.txt)"
 if [ "${1:-}" != apart ]; then
     engine_prepare "$target/engine"
     engine_apart "$0" apart

@@ -1,6 +1,6 @@
 //! Places: which country, and which state or province of it, an area code or calling code belongs to.
 //!
-//! The table is made from a maintained source (`deploy/areas.py`). It can be older than an area code, so there are
+//! The table is made from a maintained source (`tools/areas.py`). It can be older than an area code, so there are
 //! three answers: an area is known to lie in a place, or to lie elsewhere, or neither. Whatever leads to CLEAR asks for
 //! the first.
 

@@ -187,10 +187,10 @@ impl Postgres {
 
 /// The newest programs that there are.
 fn programs() -> Result<PathBuf> {
-    let versions = std::fs::read_dir(DEBIAN).context("PostgreSQL is missing: deploy/setup.sh --bench")?;
+    let versions = std::fs::read_dir(DEBIAN).context("PostgreSQL is missing: tools/setup.sh --bench")?;
     let newest =
         versions.flatten().map(|version| version.path().join("bin")).filter(|bin| bin.join("initdb").is_file());
-    newest.max_by_key(|bin| version(bin)).context("PostgreSQL is missing: deploy/setup.sh --bench")
+    newest.max_by_key(|bin| version(bin)).context("PostgreSQL is missing: tools/setup.sh --bench")
 }
 
 fn version(bin: &Path) -> Option<u32> {

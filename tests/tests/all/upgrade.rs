@@ -1,6 +1,6 @@
 //! A loaded cluster of separate processes goes from an earlier release's binary to this one, and loses nothing.
 //!
-//! Earlier binaries are built by `deploy/released-binary.sh`. Where one is missing the test says so and does nothing.
+//! Earlier binaries are built by `tools/released-binary.sh`. Where one is missing the test says so and does nothing.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -36,7 +36,7 @@ impl Places for Program {
 fn built(release: &Release) -> Result<Option<PathBuf>> {
     let binary = release.binary()?;
     if binary.is_none() {
-        println!("NOT RUN: there is no binary of {0}; `deploy/released-binary.sh {0}` builds it", release.commit);
+        println!("NOT RUN: there is no binary of {0}; `tools/released-binary.sh {0}` builds it", release.commit);
     }
     Ok(binary)
 }

@@ -1,6 +1,6 @@
 //! A real SFTP server: Debian's, as a child of the test, on a loopback port, with keys of its own.
 //!
-//! `deploy/setup.sh --tests` installs it. Where it is not installed these tests say so and end.
+//! `tools/setup.sh --tests` installs it. Where it is not installed these tests say so and end.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -30,7 +30,7 @@ impl Sshd {
     /// Starts it; none if it is not installed.
     async fn start() -> Option<Self> {
         if !Path::new(SSHD).exists() {
-            eprintln!("skipped: {SSHD} is not there; deploy/setup.sh --tests installs it");
+            eprintln!("skipped: {SSHD} is not there; tools/setup.sh --tests installs it");
             return None;
         }
         // Not in /tmp itself: sshd wants no folder above that others can write to, unless it is told not to mind.

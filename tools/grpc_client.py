@@ -1,6 +1,6 @@
 """Holds docs/grpc-service-config.json against gRPC's own client, and a router that has one place for requests.
 
-    DNC=target/release/dnc "$(deploy/python.sh deploy/grpc-client.txt)" deploy/grpc_client.py
+    DNC=target/release/dnc "$(tools/python.sh tools/grpc-client.txt)" tools/grpc_client.py
 
 A stream takes the place. A check without the configuration is refused, and told when to come back; one with it comes back by itself,
 and is answered once the stream has ended.

@@ -17,9 +17,9 @@ fail() {
 
 [ "$(id -u)" -eq 0 ] || fail "a container is booted for this: run it as root"
 if [ "${1:-}" != apart ]; then
-    deploy/setup.sh --test-deb
+    tools/setup.sh --test-deb
     # What is mounted from here on is not seen by the machine, and gone with the test.
-    exec unshare --mount -- deploy/debian/test.sh apart
+    exec unshare --mount -- tools/debian/test.sh apart
 fi
 
 target="$(realpath -m "${CARGO_TARGET_DIR:-target}")"

@@ -2,7 +2,7 @@
 # Draws where the time of a cluster goes while it is asked: a flame graph of everything on core 1, where the bench runs the servers, as
 # docs/flame-WORK.svg. Needs perf, inferno, and the right to use them (root, or kernel.perf_event_paranoid = -1).
 #
-#   deploy/flame.sh packed_bulk stream        the works of dnc-bench: packed_bulk, stream, unary, unary_frames, json_bulk, idle
+#   tools/flame.sh packed_bulk stream        the works of dnc-bench: packed_bulk, stream, unary, unary_frames, json_bulk, idle
 #   DNC                                       the binary (found in the target folder)
 set -euo pipefail
 cd "$(dirname "$0")/.."

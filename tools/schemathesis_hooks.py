@@ -14,7 +14,7 @@ BYTES = 128
 # A pattern for each type of rule.
 RULES = {"area_code": "201", "exchange": "555", "prefix": "201555", "regex": r"^\+1201555[0-9]{4}$"}
 
-# What can be in a tenant's terms: registries that exist (deploy/schemathesis.sh makes them).
+# What can be in a tenant's terms: registries that exist (tools/schemathesis.sh makes them).
 REGISTRIES = ("federal", "partners")
 
 # Shards of the cluster, at least.
@@ -55,7 +55,7 @@ FORMATS = {
     "provider-key": st.just("key"),
     "name-pattern": st.sampled_from(["tx_{date}.zip", "{area}-{date:%B%Y}*"]),
     "areas": st.sampled_from(["all", "201,+44"]),
-    # deploy/schemathesis.sh makes it.
+    # tools/schemathesis.sh makes it.
     "backup-place": st.just(PLACE),
     "rule": st.sampled_from(list(RULES.values())),
 }

@@ -14,7 +14,7 @@ if [[ "$("$profdata" --version 2>/dev/null)" != *"LLVM version $llvm."* ]]; then
     echo "this needs llvm-profdata of LLVM $llvm: run \`rustup component add llvm-tools\`, or name it in LLVM_PROFDATA" >&2
     exit 1
 fi
-eval "$(deploy/rocksdb.sh --env)"
+eval "$(tools/rocksdb.sh --env)"
 out="$target/pgo"
 built="$target/$host/release/dnc"
 

@@ -5,8 +5,8 @@
 #   DNC    the binary (found in the target folder)
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-# shellcheck source=deploy/image/engine.sh
-. deploy/image/engine.sh
+# shellcheck source=tools/image/engine.sh
+. tools/image/engine.sh
 
 target="$(realpath -m "${CARGO_TARGET_DIR:-target}")"
 DNC="$(realpath "${DNC:-$target/release/dnc}")"

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds the binary of an earlier release once, and keeps it outside of the clone: tests upgrade a cluster from it.
 #
-#   deploy/released-binary.sh RELEASE     a commit that tests/released/releases.toml names
+#   tools/released-binary.sh RELEASE     a commit that tests/released/releases.toml names
 #
 #   DNC_RELEASED  where binaries are kept, as RELEASE/dnc (~/.cache/dnc/released)
 set -euo pipefail

@@ -8,8 +8,8 @@ set -euo pipefail
 DEB="${DEB:+$(realpath "$DEB")}"
 export DEB DNC="${DNC:+$(realpath "$DNC")}"
 cd "$(dirname "$0")/../.."
-# shellcheck source=deploy/image/engine.sh
-. deploy/image/engine.sh
+# shellcheck source=tools/image/engine.sh
+. tools/image/engine.sh
 
 target="$(realpath -m "${CARGO_TARGET_DIR:-target}")"
 if [ "${1:-}" != apart ]; then
@@ -17,7 +17,7 @@ if [ "${1:-}" != apart ]; then
     trap 'rm -rf "$work"' EXIT
     engine_prepare "$target/engine"
     if [ -n "$DEB" ]; then cp "$DEB" "$work/dnc_given.deb"; else OUT="$work" FAST=1 deploy/debian/build.sh; fi
-    engine_apart deploy/image/test-package.sh apart "$work"
+    engine_apart tools/image/test-package.sh apart "$work"
     exit
 fi
 

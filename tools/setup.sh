@@ -1,17 +1,17 @@
 #!/usr/bin/env bash
 # Installs what a build needs and this machine lacks. With everything there it does nothing.
 #
-#   deploy/setup.sh          for a build
-#   deploy/setup.sh python   for the tests that are written in Python
-#   deploy/setup.sh --tests  also what only tests need: an SFTP server
-#   deploy/setup.sh --rules  also what tests of rules and dashboards need: Prometheus
-#   deploy/setup.sh --bench  also what a cluster is compared with: Redis, PostgreSQL
-#   deploy/setup.sh --chaos  also what only the chaos suite needs: ip and nft
-#   deploy/setup.sh --count  also what counts instructions: valgrind
-#   deploy/setup.sh --flame  also what draws where time goes: perf, and inferno from the crates
-#   deploy/setup.sh --deb    also what makes the Debian package: dpkg's tools, and cargo-deb from the crates, into the target folder
-#   deploy/setup.sh --test-deb  also what tries the package: mmdebstrap, systemd-nspawn, curl
-#   deploy/setup.sh --console   also what tests of the console need: Chromium. Node.js 20 is newer than Debian 12's
+#   tools/setup.sh          for a build
+#   tools/setup.sh python   for the tests that are written in Python
+#   tools/setup.sh --tests  also what only tests need: an SFTP server
+#   tools/setup.sh --rules  also what tests of rules and dashboards need: Prometheus
+#   tools/setup.sh --bench  also wrk and the servers a cluster is compared with: Redis, PostgreSQL, nginx, and Valkey (in the target directory)
+#   tools/setup.sh --chaos  also what only the chaos suite needs: ip and nft
+#   tools/setup.sh --count  also what counts instructions: valgrind
+#   tools/setup.sh --flame  also what draws where time goes: perf, and inferno from the crates
+#   tools/setup.sh --deb    also what makes the Debian package: dpkg's tools, and cargo-deb from the crates, into the target folder
+#   tools/setup.sh --test-deb  also what tries the package: mmdebstrap, systemd-nspawn, curl
+#   tools/setup.sh --console   also what tests of the console need: Chromium. Node.js 20 is newer than Debian 12's
 set -euo pipefail
 
 # Whether a file of one of these names exists.
@@ -50,6 +50,8 @@ fi
 if [ "${1:-}" = --bench ]; then
     command -v redis-server >/dev/null || missing+=(redis-server)
     any_file /usr/lib/postgresql/*/bin/initdb || missing+=(postgresql)
+    [ -x /usr/sbin/nginx ] || command -v nginx >/dev/null || missing+=(nginx)
+    command -v wrk >/dev/null || missing+=(wrk)
 fi
 
 # What counts the instructions of inner loops.
@@ -95,9 +97,21 @@ if [ "${1:-}" = --flame ] && ! command -v inferno-flamegraph >/dev/null; then
     cargo install --quiet --locked inferno
 fi
 
+target="$(realpath -m "${CARGO_TARGET_DIR:-$(dirname "$0")/../target}")"
+
+# Debian 12 has no Valkey 9.
+if [ "${1:-}" = --bench ] && [ ! -x "$target/valkey/bin/valkey-server" ]; then
+    if ! command -v micromamba >/dev/null; then
+        echo "micromamba is missing, and Valkey 9 is installed with it: see https://mamba.readthedocs.io, then run this again" >&2
+        exit 1
+    fi
+    echo "installing: Valkey 9, into $target/valkey"
+    micromamba create --quiet --yes --prefix "$target/valkey" --override-channels --channel conda-forge 'valkey-server=9'
+fi
+
 # It only copies files into an archive, so it is built without optimisation and without compressors of its own.
 cargo_deb() {
-    local version=3.8.0 root="${CARGO_TARGET_DIR:-$(dirname "$0")/../target}/cargo-deb"
+    local version=3.8.0 root="$target/cargo-deb"
     if [ "$("$root/bin/cargo-deb" --version 2>/dev/null)" != "cargo-deb $version" ]; then
         echo "building cargo-deb $version, once"
         cargo install --quiet --locked --force --debug --config profile.dev.debug=false --config profile.dev.incremental=false \
@@ -125,5 +139,17 @@ fi
 echo "installing: ${missing[*]}"
 "${sudo[@]}" apt-get update -q
 DEBIAN_FRONTEND=noninteractive "${sudo[@]}" apt-get install -q -y --no-install-recommends "${missing[@]}"
+# Debian starts a server when it installs it. Benchmarks and tests start their own, so stop the ones that were just installed.
+for package in "${missing[@]}"; do
+    case "$package" in
+        nginx | redis-server | postgresql | prometheus)
+            if [ -d /run/systemd/system ]; then
+                "${sudo[@]}" systemctl disable --now "$package"
+            else
+                "${sudo[@]}" invoke-rc.d "$package" stop || true
+            fi
+            ;;
+    esac
+done
 # Only now, for it needs a linker.
 if [ "${1:-}" = --deb ]; then cargo_deb; fi

@@ -2,7 +2,7 @@
 # Builds Kubernetes from Debian's source package, for the test of the chart: no cluster need be reached, and no binary fetched. About
 # eleven minutes on two cores, once: the binaries are kept. When it is ended early it goes on where it was. Needs root.
 #
-#   deploy/kubernetes/build.sh FOLDER    where the binaries are kept
+#   tools/kubernetes/build.sh FOLDER    where the binaries are kept
 set -euo pipefail
 
 folder="$(realpath -m "$1")"

@@ -4,8 +4,8 @@
 They do not depend on what else the machine does. The loops are in node/examples/inner_loops.rs, each once over a thousand
 numbers; valgrind counts, on a processor of its own that is the same everywhere.
 
-    deploy/instructions.py EXAMPLE BASELINE           fails if a loop takes over 5 % more than is written down
-    deploy/instructions.py EXAMPLE BASELINE --write   writes down what it takes now
+    tools/instructions.py EXAMPLE BASELINE           fails if a loop takes over 5 % more than is written down
+    tools/instructions.py EXAMPLE BASELINE --write   writes down what it takes now
 """
 
 import json

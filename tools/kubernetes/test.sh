@@ -6,8 +6,8 @@
 #   DNC_KUBERNETES_CACHE   where Kubernetes' binaries are kept, for they take long to build (below ~/.cache)
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-# shellcheck source=deploy/image/engine.sh
-. deploy/image/engine.sh
+# shellcheck source=tools/image/engine.sh
+. tools/image/engine.sh
 
 target="$(realpath -m "${CARGO_TARGET_DIR:-target}")"
 DNC="$(realpath "${DNC:-$target/release/dnc}")"
@@ -24,8 +24,8 @@ if [ "${1:-}" != apart ]; then
     [ -d /sys/fs/cgroup/memory ] || cannot "this Kubernetes needs control groups of the first version"
     [ -e /proc/sys/net/bridge ] || modprobe br_netfilter 2>/dev/null || cannot "the kernel has no br_netfilter, which Services need"
     engine_prepare "$target/engine" etcd-server dnsmasq-base conntrack ebtables socat openssl gcc libc6-dev
-    deploy/python.sh helm/tests/requirements.txt >/dev/null
-    deploy/kubernetes/build.sh "$KUBERNETES"
+    tools/python.sh helm/tests/requirements.txt >/dev/null
+    tools/kubernetes/build.sh "$KUBERNETES"
     # Removed from here: there, a kubelet that was killed leaves mounts in it.
     work="$(mktemp -d)"
     trap 'rm -rf "$work"' EXIT
@@ -50,7 +50,7 @@ kernel/keys/root_maxkeys 1000000
 kernel/keys/root_maxbytes 25000000
 END
 
-engine_start "$target/engine" --add-runtime "spared=$PWD/deploy/kubernetes/runc.sh" --default-runtime spared
+engine_start "$target/engine" --add-runtime "spared=$PWD/tools/kubernetes/runc.sh" --default-runtime spared
 engine_base "$(sed -n 's/^ARG BASE=//p' deploy/image/Dockerfile)"
 IMAGE=dnc:first deploy/image/build.sh >/dev/null 2>&1
 # To upgrade to: the same, and another image.
@@ -75,6 +75,6 @@ docker build --quiet --tag pause:test "$work" >/dev/null
 ip -4 -oneline address show docker0 | awk '{ sub("/.*", "", $4); print "nameserver", $4 }' >"$work/resolv.conf"
 mount --bind "$work/resolv.conf" /etc/resolv.conf
 
-python="$(deploy/python.sh helm/tests/requirements.txt)"
+python="$(tools/python.sh helm/tests/requirements.txt)"
 cd helm/tests
 "$python" -m pytest -q -s -p no:cacheprovider --confcutdir=kubernetes --basetemp="$work/pytest" kubernetes

@@ -2,9 +2,9 @@
 # Builds RocksDB's library once for each target folder, in a tenth of the time that its crate takes: the crate compiles 343 files,
 # most of which read the same headers. Here twelve files include them all, which RocksDB's own tests do too (its `unity_test`).
 #
-#   deploy/rocksdb.sh          builds the library, if it is not there
-#   deploy/rocksdb.sh --where  names its folder, and builds nothing
-#   deploy/rocksdb.sh --env    builds it, and prints what cargo must know: eval "$(deploy/rocksdb.sh --env)"
+#   tools/rocksdb.sh          builds the library, if it is not there
+#   tools/rocksdb.sh --where  names its folder, and builds nothing
+#   tools/rocksdb.sh --env    builds it, and prints what cargo must know: eval "$(tools/rocksdb.sh --env)"
 #
 # Where it is not sure of the right flags it prints and builds nothing: then the crate does it by itself.
 set -euo pipefail

@@ -4,7 +4,7 @@
     make areas                fails if the table is another one
     make areas ARGS=--write   writes it
 
-For a newer table, pin a newer package in deploy/areas.txt.
+For a newer table, pin a newer package in tools/areas.txt.
 """
 
 import re
@@ -18,7 +18,7 @@ from phonenumbers.geodata import GEOCODE_DATA
 
 HEAD = """\
 # Which area codes of North America and calling codes of other countries lie where. A code that is shared stands at each of its places;
-# codes that belong to no place (toll-free, 5xx, 700, 900) stand at none. Made by deploy/areas.py, not by hand.
+# codes that belong to no place (toll-free, 5xx, 700, 900) stand at none. Made by tools/areas.py, not by hand.
 # Source: phonenumbers {version}, the data of Google's libphonenumber, Apache-2.0.
 """
 

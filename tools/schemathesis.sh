@@ -2,8 +2,8 @@
 # Holds a running router against the document that it serves: schemathesis makes requests from /api/v1/openapi.json,
 # good ones and bad ones, and fails on any answer that the document does not describe.
 #
-#   deploy/schemathesis.sh         against a cluster of its own, with the sample lists loaded
-#   deploy/schemathesis.sh URL     against the router at this URL; it is written to
+#   tools/schemathesis.sh         against a cluster of its own, with the sample lists loaded
+#   tools/schemathesis.sh URL     against the router at this URL; it is written to
 #
 #   DNC       the binary (found in the target folder)
 #   EXAMPLES  requests for each operation and phase (20)
@@ -32,7 +32,7 @@ trap 'exit 130' INT TERM
 
 # --- schemathesis, in an environment of its own ---------------------------------------------------
 
-python="$(deploy/python.sh deploy/schemathesis.txt)"
+python="$(tools/python.sh tools/schemathesis.txt)"
 
 # --- the router -----------------------------------------------------------------------------------
 
@@ -70,9 +70,9 @@ fi
 
 echo "schemathesis against $url"
 code=0
-SCHEMATHESIS_HOOKS=schemathesis_hooks PYTHONPATH=deploy PYTHONDONTWRITEBYTECODE=1 \
+SCHEMATHESIS_HOOKS=schemathesis_hooks PYTHONPATH=tools PYTHONDONTWRITEBYTECODE=1 \
     timeout --signal=INT --kill-after=10 "${SECONDS_MAX:-600}" \
-    "$python" -m schemathesis.cli --config-file deploy/schemathesis.toml run "$url/api/v1/openapi.json" \
+    "$python" -m schemathesis.cli --config-file tools/schemathesis.toml run "$url/api/v1/openapi.json" \
     --url "$url" --no-color --generation-database=none \
     --max-examples "${EXAMPLES:-20}" --seed "${SEED:-1}" || code=$?
 if [ "$code" -ne 0 ] && [ -s "$work/err" ]; then
