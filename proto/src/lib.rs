@@ -7,6 +7,7 @@
 
 mod bulk;
 mod cluster_id;
+pub mod endpoint;
 pub mod json;
 mod packed;
 mod packed_request;
@@ -27,6 +28,7 @@ pub use self::question::{BadQuestion, ShardQuestion};
 #[allow(missing_docs, clippy::all)]
 pub mod v1 {
     tonic::include_proto!("dnc.v1");
+    include!(concat!(env!("OUT_DIR"), "/words.rs"));
 
     /// Descriptors of `dnc.v1`, for gRPC reflection.
     pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/dnc_v1.bin"));
@@ -45,11 +47,14 @@ pub mod internal {
     tonic::include_proto!("dnc.internal.v1");
 }
 
-/// How details come out of callers' messages and into them: `proto/details.rs` writes it.
+/// How details come out of callers' messages and into them: `proto/codegen/details.rs` writes it.
 #[allow(clippy::all)]
 mod details {
     include!(concat!(env!("OUT_DIR"), "/details.rs"));
 }
+
+// `grpc_services!` and `rest_handlers!` for the router, `client_methods!` for the Rust client.
+include!(concat!(env!("OUT_DIR"), "/macros.rs"));
 
 /// Header and metadata key under which callers name their tenant.
 pub const TENANT_KEY: &str = "x-dnc-tenant";

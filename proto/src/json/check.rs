@@ -3,6 +3,7 @@
 use jiff::Timestamp;
 use serde::Serialize;
 use utoipa::ToSchema;
+use utoipa::openapi::{ObjectBuilder, Type};
 
 use super::read_moment;
 use crate::v1::{CheckResponse, Evidence, LiftingExemption, MissingList, Reason, UnknownCause, Verdict};
@@ -17,7 +18,7 @@ pub struct CheckAnswer<'a> {
     verdict: Option<&'static str>,
     /// Why it is UNKNOWN.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(pattern = "^(not_covered|stale|unavailable|unspecified)$", nullable = false)]
+    #[schema(schema_with = cause_schema)]
     unknown_cause: Option<&'static str>,
     /// Whether it is CLEAR.
     may_call: bool,
@@ -56,28 +57,17 @@ pub fn verdict_word(verdict: Verdict) -> &'static str {
 
 /// The word for a reason.
 pub fn reason_word(reason: Reason) -> &'static str {
-    match reason {
-        Reason::Unspecified => "unspecified",
-        Reason::ConsumerOptOut => "consumer_opt_out",
-        Reason::InternalSuppression => "internal_suppression",
-        Reason::LitigationList => "litigation_list",
-        Reason::MatchedSuppressionRule => "matched_suppression_rule",
-        Reason::StateDncRegistry => "state_dnc_registry",
-        Reason::FederalDncRegistry => "federal_dnc_registry",
-        Reason::WirelessList => "wireless_list",
-        Reason::PartnerList => "partner_list",
-    }
+    reason.word()
 }
 
 /// The word for a cause.
 pub fn cause_word(cause: UnknownCause) -> &'static str {
-    match cause {
-        UnknownCause::Unspecified => "unspecified",
-        UnknownCause::NotCovered => "not_covered",
-        UnknownCause::Stale => "stale",
-        UnknownCause::Unavailable => "unavailable",
-        UnknownCause::Restored => "restored",
-    }
+    cause.word()
+}
+
+fn cause_schema() -> ObjectBuilder {
+    let pattern = format!("^({})$", UnknownCause::WORDS.join("|"));
+    ObjectBuilder::new().schema_type(Type::String).pattern(Some(pattern)).description(Some("Why it is UNKNOWN."))
 }
 
 /// The same, as a reason not to call.
@@ -145,7 +135,18 @@ impl<'a> CheckAnswer<'a> {
 
 #[cfg(test)]
 mod tests {
+    use utoipa::PartialSchema;
+
     use super::*;
+
+    #[test]
+    fn the_schema_allows_every_cause_that_is_sent() {
+        let schema = serde_json::to_value(CheckAnswer::schema()).expect("JSON");
+        let pattern = schema["properties"]["unknown_cause"]["pattern"].as_str().expect("a pattern");
+        let allowed: Vec<_> = pattern.trim_matches(['^', '(', ')', '$']).split('|').collect();
+        assert!(allowed.contains(&"restored"));
+        assert!((0..64).flat_map(UnknownCause::try_from).all(|cause| allowed.contains(&cause_word(cause))));
+    }
 
     #[test]
     fn whatever_is_not_clear_reads_as_do_not_call_in_every_field() {

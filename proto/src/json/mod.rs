@@ -1,7 +1,7 @@
 //! Messages as JSON: what REST answers with and takes, and what `-o json` prints, is the message itself by serde.
 //!
-//! `proto/json.rs` says what is special about a message or a field; what it names is here. Messages whose JSON has another form than
-//! their fields have a type of their own in a file of its own.
+//! The `schema` and `property` options in the .proto files become attributes that name the functions here. A message whose JSON
+//! differs from its fields has its own type in a submodule.
 
 mod check;
 mod import;

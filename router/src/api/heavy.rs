@@ -5,38 +5,16 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use dnc_meta_client::{heavy_step, heavy_steps};
+use dnc_proto::endpoint::{self, Weight};
 use hyper::Response;
 use hyper::body::{Body, Frame, SizeHint};
-
-/// By method and path, as [`doors`](crate::authentication::doors) names them. What lists and the audit log read and write is not
-/// here: those have threads of their own.
-const HEAVY: [(&str, &str); 18] = [
-    ("POST", "/dnc.v1.SuppressionService/BulkAddSuppressions"),
-    ("POST", "/dnc.v1.SuppressionService/BulkRemoveSuppressions"),
-    ("POST", "/dnc.v1.SuppressionService/ImportSuppressions"),
-    ("POST", "/dnc.v1.SuppressionService/ExportSuppressions"),
-    ("POST", "/dnc.v1.SuppressionService/SearchSuppressions"),
-    ("POST", "/dnc.v1.ExemptionService/BulkGrantExemptions"),
-    ("POST", "/dnc.v1.ExemptionService/BulkRevokeExemptions"),
-    ("POST", "/dnc.v1.ExemptionService/SearchExemptions"),
-    ("POST", "/dnc.v1.AuditService/ReportCalls"),
-    ("POST", "/api/v1/dnc/suppression/bulk"),
-    ("POST", "/api/v1/dnc/suppression/bulk-remove"),
-    ("POST", "/api/v1/dnc/suppression/import"),
-    ("GET", "/api/v1/dnc/suppression/export"),
-    ("GET", "/api/v1/dnc/suppression"),
-    ("POST", "/api/v1/dnc/exemptions/bulk"),
-    ("POST", "/api/v1/dnc/exemptions/bulk-revoke"),
-    ("GET", "/api/v1/dnc/exemptions"),
-    ("POST", "/api/v1/dnc/calls"),
-];
 
 /// The body of an answer: it is encoded only when it is sent.
 pub struct HeavyBody<B>(B);
 
 /// Whether a request is one of them.
 pub fn is_heavy(method: &str, path: &str) -> bool {
-    HEAVY.contains(&(method, path))
+    endpoint::find(method, path).is_some_and(|endpoint| endpoint.weight == Weight::Heavy)
 }
 
 /// Has such a request answered.
@@ -75,7 +53,6 @@ mod tests {
     use axum::body::to_bytes;
 
     use super::*;
-    use crate::authentication::doors;
 
     /// Keeps its thread until another task has run, and says whether one did.
     fn others_ran() -> bool {
@@ -98,12 +75,5 @@ mod tests {
             to_bytes(axum::body::Body::new(response.into_body()), 16).await
         });
         assert_eq!(sent.await.expect("no panic").expect("whole"), "true");
-    }
-
-    #[test]
-    fn each_heavy_request_is_one_that_there_is() {
-        for (method, path) in HEAVY {
-            assert!(doors::find(method, path).is_some(), "{method} {path}");
-        }
     }
 }

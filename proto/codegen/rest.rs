@@ -1,0 +1,230 @@
+//! Generates the unary REST handlers with their OpenAPI annotations, for `router/src/api/rest/handlers.rs`. Each handler
+//! builds the request message and calls the `Call` method of the RPC's name.
+
+use std::fmt::Write;
+
+use heck::ToUpperCamelCase;
+use prost_reflect::FieldDescriptor;
+
+use crate::Result;
+use crate::declaration::{Operation, Options, Route, comment, rust_type, scalar_type};
+use crate::json::{keywords, text_type};
+
+/// The parts of a handler, collected while its route is read.
+#[derive(Default)]
+struct Handler {
+    /// Items that precede the function.
+    items: String,
+    /// Entries of `params(...)` in the annotation.
+    parameters: String,
+    /// Other entries of the annotation.
+    annotation: String,
+    arguments: String,
+    statements: String,
+}
+
+/// The handlers, and the functions `brief`, `keyed` and `long` that return their routes.
+pub fn handlers(operations: &[Operation]) -> Result<String> {
+    let mut code = String::new();
+    let mut groups = ["brief", "keyed", "long"].map(|name| (name, String::new()));
+    for operation in operations {
+        for route in operation.generated_routes() {
+            let id = route.options.text("id").unwrap_or(operation.name());
+            code += &handler(&id, operation, route).map_err(|why| format!("{id}: {why}"))?;
+            let group = match (route.options.flag("idempotency_key"), route.options.flag("long_running")) {
+                (false, false) => 0,
+                (true, false) => 1,
+                (false, true) => 2,
+                (true, true) => return Err(format!("{id}: `idempotency_key` excludes `long_running`").into()),
+            };
+            let limit = if is_large(operation, route) { ".layer(DefaultBodyLimit::max(MAX_LARGE_BODY))" } else { "" };
+            writeln!(groups[group].1, ".merge(OpenApiRouter::new().routes(routes!({id})){limit})")?;
+        }
+    }
+    for (name, routes) in groups {
+        writeln!(code, "pub fn {name}() -> OpenApiRouter<State> {{\nOpenApiRouter::new()\n{routes}}}")?;
+    }
+    Ok(code)
+}
+
+fn is_large(operation: &Operation, route: &Route) -> bool {
+    route.has_body() && operation.options.variant("weight") == "Heavy"
+}
+
+fn handler(id: &str, operation: &Operation, route: &Route) -> Result<String> {
+    let mut handler = Handler::default();
+    let takes_key = route.options.flag("idempotency_key") && operation.has_request_id();
+    if operation.takes_tenant() {
+        handler.arguments += "Tenant(tenant): Tenant, ";
+    }
+    if takes_key {
+        handler.arguments += "key: WriteId, ";
+    }
+    handler.path(route)?;
+    if route.has_body() {
+        handler.body(operation, route)?;
+    } else {
+        handler.statements.insert_str(0, &format!("let mut request = {}::default();\n", operation.request()));
+        handler.query(id, route)?;
+    }
+    for set in route.options.texts("set") {
+        writeln!(handler.statements, "request.{set};")?;
+    }
+    if operation.takes_tenant() {
+        handler.parameters += "TenantHeader, ";
+    }
+    if takes_key {
+        let source = if route.has_body() { "in_body" } else { "in_parameters" };
+        handler.parameters += "KeyHeader, ";
+        writeln!(
+            handler.statements,
+            "request.request_id = key.named(&request.request_id).map_err(Problem::{source})?;"
+        )?;
+    }
+    handler.response(operation, route)?;
+
+    let Handler { items, parameters, annotation, arguments, statements } = handler;
+    let (method, path) = (route.method.to_lowercase(), &route.path);
+    let tag = operation.tag().ok_or("the service needs option (openapi_tag)")?;
+    let comment = operation.comment();
+    let (summary, description) = match comment.split_once(". ") {
+        Some((summary, rest)) => (format!("{summary}."), format!("description = {rest:?},")),
+        None if comment.is_empty() => return Err("the RPC needs a comment".into()),
+        None => (comment, String::new()),
+    };
+    Ok(format!(
+        "{items}#[utoipa::path({method}, path = {path:?}, operation_id = {id:?}, tag = {tag:?}, summary = {summary:?},
+            {description} params({parameters}), {annotation})]
+        async fn {id}(call: Call, {arguments}) -> Result<Response, Problem> {{\n{statements}}}\n"
+    ))
+}
+
+impl Handler {
+    fn path(&mut self, route: &Route) -> Result<()> {
+        for (at, (name, field)) in route.parameters.iter().enumerate() {
+            let (options, kind) = (Options::of_field(field), scalar_type(field)?);
+            let (shown, about) = (text_type(&options).unwrap_or(kind.into()), about(field));
+            write!(self.parameters, "({name:?} = {shown}, Path, description = {about:?}, {}), ", keywords(&options))?;
+            let value = if kind == "String" {
+                format!("path[{at}].clone()")
+            } else {
+                let expected = options.text("expected").unwrap_or("must be a number".into());
+                format!(
+                    "path[{at}].parse().map_err(|_| Problem::field({name:?}, &Invalid::new({name:?}, {expected:?})))?"
+                )
+            };
+            writeln!(self.statements, "request.r#{} = {value};", field.name())?;
+        }
+        if !route.parameters.is_empty() {
+            self.arguments += "PathValues(path): PathValues, ";
+        }
+        Ok(())
+    }
+
+    fn body(&mut self, operation: &Operation, route: &Route) -> Result<()> {
+        let request = operation.request();
+        let (extractor, shown) = match (route.options.flag("optional_body"), is_large(operation, route)) {
+            (true, _) => ("OptionalBody", format!("Option<{request}>")),
+            (false, true) => ("LargeBody", request.clone()),
+            (false, false) => ("Body", request.clone()),
+        };
+        write!(self.annotation, "request_body = {shown}, ")?;
+        Ok(write!(self.arguments, "{extractor}(mut request): {extractor}<{request}>")?)
+    }
+
+    /// The fields of a nested message are parameters under their own names.
+    fn query(&mut self, id: &str, route: &Route) -> Result<()> {
+        if route.fields.is_empty() {
+            return Ok(());
+        }
+        let name = format!("{}Query", id.to_upper_camel_case());
+        self.items += "#[derive(serde::Deserialize, utoipa::IntoParams)]\n#[into_params(parameter_in = Query)]\n";
+        writeln!(self.items, "#[serde(deny_unknown_fields)]\nstruct {name} {{")?;
+        for field in &route.fields {
+            match field.kind().as_message() {
+                None => self.query_parameter("request", field)?,
+                Some(nested) => {
+                    let target = format!("request.r#{}.get_or_insert_default()", field.name());
+                    nested.fields().try_for_each(|field| self.query_parameter(&target, &field))?;
+                }
+            }
+        }
+        self.items += "}\n";
+        write!(self.parameters, "{name}, ")?;
+        Ok(write!(self.arguments, "Params(query): Params<{name}>")?)
+    }
+
+    fn query_parameter(&mut self, target: &str, field: &FieldDescriptor) -> Result<()> {
+        let (name, options) = (field.name(), Options::of_field(field));
+        let (mut kind, mut value) = (scalar_type(field)?.to_owned(), format!("query.r#{name}"));
+        let mut shown = String::new();
+        if field.is_list() {
+            let item = text_type(&options).unwrap_or(kind.clone());
+            write!(shown, "value_type = Vec<{item}>, style = Form, explode = false, ")?;
+            value = format!("comma_separated(&{value})");
+        } else if let Some(text) = text_type(&options) {
+            write!(shown, "value_type = {text}, ")?;
+        } else if let Some(minimum) = options.number("minimum") {
+            // In the message, 0 means "not set".
+            let maximum = options.number("maximum").ok_or("a parameter with a minimum needs a maximum")?;
+            value = format!(
+                "not_zero({name:?}, {value}, \"must be {minimum} to {maximum}\").map_err(Problem::in_parameters)?"
+            );
+            kind = format!("Option<{kind}>");
+            shown += "nullable = false, ";
+        }
+        if options.flag("required") {
+            shown += "required = true, ";
+        }
+        let (about, keywords) = (about(field), keywords(&options));
+        writeln!(self.items, "#[doc = {about:?}] #[serde(default)] #[param({shown}{keywords})] r#{name}: {kind},")?;
+        Ok(writeln!(self.statements, "{target}.r#{name} = {value};")?)
+    }
+
+    fn response(&mut self, operation: &Operation, route: &Route) -> Result<()> {
+        let tenant = if operation.takes_tenant() { "tenant, " } else { "" };
+        let in_path: Vec<_> = route.parameters.iter().map(|(_, field)| field.name()).collect();
+        let problem = match route.has_body() {
+            true => format!("|why| body_problem(why, &{in_path:?})"),
+            false => "parameter_problem".into(),
+        };
+        writeln!(
+            self.statements,
+            "let response = call.{}({tenant}request).await.map_err({problem})?;",
+            operation.name()
+        )?;
+        if let Some(detail) = route.options.text("zero_detail") {
+            let counts = route.options.texts("not_found_if_zero");
+            let zeros: Vec<_> = counts.iter().map(|count| format!("response.{count} == 0")).collect();
+            writeln!(self.statements, "if {} {{ return Err(Problem::not_found({detail:?})); }}", zeros.join(" && "))?;
+        }
+        let status = route.options.number("status").unwrap_or(200);
+        let (reason, constant) = match status {
+            200 => ("OK.", "OK"),
+            201 => ("Created.", "CREATED"),
+            202 => ("Accepted: the work continues in the background.", "ACCEPTED"),
+            204 => ("Done.", "NO_CONTENT"),
+            _ => return Err("`status` must be 200, 201, 202 or 204".into()),
+        };
+        write!(self.annotation, "responses((status = {status}, description = {reason:?}")?;
+        if let Some(message) = route.response(&operation.method)? {
+            let field = route.options.text("response_field").map_or(String::new(), |name| format!(".r#{name}"));
+            write!(self.annotation, ", body = {}", rust_type(&message))?;
+            writeln!(self.statements, "Ok((StatusCode::{constant}, Json(response{field})).into_response())")?;
+        } else {
+            writeln!(self.statements, "Ok(StatusCode::{constant}.into_response())")?;
+        }
+        for (status, name) in [(404, "not_found"), (409, "conflict")] {
+            if let Some(when) = route.options.text(name) {
+                write!(self.annotation, "), (status = {status}, description = {when:?}")?;
+            }
+        }
+        self.annotation += "))";
+        Ok(())
+    }
+}
+
+fn about(field: &FieldDescriptor) -> String {
+    let comment = comment(&field.parent_file(), field.path());
+    if field.is_list() { comment + " Separated by commas." } else { comment }
+}

@@ -1,0 +1,150 @@
+//! The access rule and the weight of every gRPC method and REST route that a router serves.
+//!
+//! The table is generated from `option (operation)` in the .proto files. When authentication is required, a router denies
+//! every request to an endpoint that is not in it.
+
+use std::collections::HashMap;
+use std::sync::LazyLock;
+
+/// A gRPC method or a REST route.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Endpoint {
+    /// The HTTP method; `POST` for gRPC.
+    pub method: &'static str,
+    /// The gRPC path, or the REST route with its `{parameters}`.
+    pub path: &'static str,
+    /// Who may call it.
+    pub access: Access,
+    /// How its requests are admitted and scheduled.
+    pub weight: Weight,
+}
+
+/// Who may call an endpoint.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Access {
+    /// Any client, without a key.
+    Open,
+    /// A client whose key has this permission and reach.
+    Guarded(Permission, Reach),
+}
+
+/// A permission of a role.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Permission {
+    /// `dnc:check`
+    Check,
+    /// `dnc:read`
+    Read,
+    /// `dnc:write`
+    Write,
+    /// `dnc:stream`
+    Stream,
+    /// `compliance:read`
+    Compliance,
+    /// `cluster:admin`
+    Cluster,
+    /// `keys:admin`
+    Keys,
+}
+
+/// Whose data an endpoint concerns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reach {
+    /// One tenant's.
+    Tenant,
+    /// The whole cluster's: a tenant's key is denied.
+    Cluster,
+}
+
+/// How requests are admitted and scheduled.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Weight {
+    /// Answered by the shards, which know every acknowledged catalog revision.
+    Check,
+    /// Counts as a check for rate limits, because it uses a provider's quota that all tenants share.
+    Lookup,
+    /// An ordinary request.
+    Light,
+    /// Handles thousands of entries, and runs off the threads that serve checks.
+    Heavy,
+    /// Stays open for days, has its own limit, and takes no admission slot.
+    Subscription,
+    /// Health and metrics. Takes no admission slot.
+    Probe,
+}
+
+include!(concat!(env!("OUT_DIR"), "/endpoints.rs"));
+
+/// Endpoints that belong to no RPC of `dnc.v1`.
+const OTHERS: &[Endpoint] = &[
+    open("POST", "/grpc.health.v1.Health/Check", Weight::Probe),
+    open("POST", "/grpc.health.v1.Health/Watch", Weight::Probe),
+    open("POST", "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", Weight::Light),
+    open("POST", "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", Weight::Light),
+    open("GET", "/healthz", Weight::Probe),
+    open("GET", "/readyz", Weight::Probe),
+    open("GET", "/api/v1/openapi.json", Weight::Light),
+    open("GET", "/api/v1/docs", Weight::Light),
+    // Each request is signed with its webhook's secret.
+    open("POST", "/api/v1/dnc/inbound/{tenant}/{name}", Weight::Light),
+    Endpoint {
+        method: "GET",
+        path: "/metrics",
+        access: Access::Guarded(Permission::Read, Reach::Cluster),
+        weight: Weight::Probe,
+    },
+];
+
+static BY_PATH: LazyLock<HashMap<(&str, &str), &Endpoint>> =
+    LazyLock::new(|| all().map(|endpoint| ((endpoint.method, endpoint.path), endpoint)).collect());
+
+const fn open(method: &'static str, path: &'static str, weight: Weight) -> Endpoint {
+    Endpoint { method, path, access: Access::Open, weight }
+}
+
+/// All endpoints.
+pub fn all() -> impl Iterator<Item = &'static Endpoint> {
+    DECLARED.iter().chain(OTHERS)
+}
+
+/// The endpoint with this gRPC path or REST route. `HEAD` is treated as `GET`.
+pub fn find(method: &str, path: &str) -> Option<&'static Endpoint> {
+    BY_PATH.get(&(if method == "HEAD" { "GET" } else { method }, path)).copied()
+}
+
+/// The methods of a REST route, as a value of the `Allow` header.
+pub fn methods(route: &str) -> String {
+    let mut methods: Vec<_> = all().filter(|endpoint| endpoint.path == route).map(|endpoint| endpoint.method).collect();
+    methods.sort_unstable();
+    methods.join(",")
+}
+
+impl Weight {
+    /// Whether rate limits count a request as a check.
+    pub fn counts_as_check(self) -> bool {
+        matches!(self, Weight::Check | Weight::Lookup)
+    }
+
+    /// Whether a request takes an admission slot.
+    pub fn takes_slot(self) -> bool {
+        !matches!(self, Weight::Subscription | Weight::Probe)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_endpoint_is_declared_twice() {
+        assert_eq!(BY_PATH.len(), all().count());
+    }
+
+    #[test]
+    fn only_declared_methods_of_a_route_are_found() {
+        let route = "/api/v1/dnc/tenants/{name}";
+        assert_eq!(find("HEAD", route).map(|it| it.access), Some(Access::Guarded(Permission::Read, Reach::Cluster)));
+        assert_eq!(find("DELETE", route), None);
+        assert_eq!(methods(route), "GET,PATCH");
+    }
+}
