@@ -6,7 +6,7 @@ use dnc_proto::v1::backup_service_client::BackupServiceClient;
 use tonic::transport::Channel;
 use tonic::{Response, Streaming};
 
-use super::{CONNECT, Client, Error, MAX_ANSWER_BYTES, WRITES};
+use super::{CONNECT, Client, Error, MAX_ANSWER_BYTES};
 
 // === impl Client ===
 
@@ -19,12 +19,6 @@ impl Client {
     ) -> Result<v1::BackupResult, Error> {
         let channel = self.routers.first_alive(CONNECT).await?;
         result(backups(channel).create_backup(self.named(request)).await?, progress).await
-    }
-
-    /// The backups in a place.
-    pub async fn list_backups(&self, request: v1::ListBackupsRequest) -> Result<v1::BackupList, Error> {
-        let send = async |channel, request| backups(channel).list_backups(request).await;
-        Ok(self.call(WRITES, request, send).await?)
     }
 
     /// Compares a backup with its checksums, and tells how far it is.
@@ -45,12 +39,6 @@ impl Client {
     ) -> Result<v1::BackupResult, Error> {
         let channel = self.routers.first_alive(CONNECT).await?;
         result(backups(channel).restore_backup(self.named(request)).await?, progress).await
-    }
-
-    /// Says that opt-outs are there that came after the backup which the cluster was restored from.
-    pub async fn confirm_restore(&self) -> Result<v1::RestoreConfirmed, Error> {
-        let send = async |channel, request| backups(channel).confirm_restore(request).await;
-        Ok(self.call(WRITES, v1::ConfirmRestoreRequest {}, send).await?)
     }
 }
 

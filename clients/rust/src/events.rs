@@ -6,10 +6,9 @@ use dnc_proto::v1;
 use dnc_proto::v1::event_service_client::EventServiceClient;
 use dnc_proto::v1::webhook_service_client::WebhookServiceClient;
 use tokio::time::{Instant, sleep, timeout};
-use tonic::transport::Channel;
-use tonic::{Code, Request, Status, Streaming};
+use tonic::{Code, Status, Streaming};
 
-use super::{CHANGES, CONNECT, Client, Error, WRITES};
+use super::{CONNECT, Client, Error, retry};
 
 /// For so long other routers are tried after a stream has ended, with such pauses at most.
 const COME_BACK: Duration = Duration::from_secs(120);
@@ -45,38 +44,14 @@ impl Client {
 
     async fn try_open(&self, request: &v1::SubscribeRequest) -> Result<Streaming<v1::Event>, Status> {
         let mut router = EventServiceClient::new(self.routers.first_alive(CONNECT).await?);
-        let opened = timeout(WRITES.attempt, router.subscribe(self.named(request.clone()))).await;
+        let opened = timeout(retry::STANDARD.attempt, router.subscribe(self.named(request.clone()))).await;
         Ok(opened.map_err(|_| Status::unavailable("the router did not answer in time"))??.into_inner())
     }
 
-    /// Makes a webhook. Not repeated when the router goes away: its secret is shown once.
-    pub async fn create_webhook(&self, request: v1::CreateWebhookRequest) -> Result<v1::CreatedWebhook, Error> {
-        let (mut router, request) = self.once(request).await?;
-        Ok(router.create_webhook(request).await?.into_inner())
-    }
-
-    /// Changes one. Not repeated either.
-    pub async fn update_webhook(&self, request: v1::UpdateWebhookRequest) -> Result<v1::CreatedWebhook, Error> {
-        let (mut router, request) = self.once(request).await?;
-        Ok(router.update_webhook(request).await?.into_inner())
-    }
-
-    /// Deletes one. Not repeated either.
+    /// Deletes a webhook. The call is not retried.
     pub async fn delete_webhook(&self, name: String) -> Result<v1::DeleteWebhookResponse, Error> {
-        let (mut router, request) = self.once(v1::DeleteWebhookRequest { name }).await?;
-        Ok(router.delete_webhook(request).await?.into_inner())
-    }
-
-    /// The tenant's webhooks.
-    pub async fn webhooks(&self) -> Result<v1::ListWebhooksResponse, Error> {
-        let send = async |channel, request| WebhookServiceClient::new(channel).list_webhooks(request).await;
-        Ok(self.call(WRITES, v1::ListWebhooksRequest {}, send).await?)
-    }
-
-    async fn once<M>(&self, message: M) -> Result<(WebhookServiceClient<Channel>, Request<M>), Error> {
-        let mut request = self.named(message);
-        request.set_timeout(CHANGES.total);
-        Ok((WebhookServiceClient::new(self.routers.first_alive(CONNECT).await?), request))
+        let send = async |channel, request| WebhookServiceClient::new(channel).delete_webhook(request).await;
+        self.call_once(retry::CHANGE.total, v1::DeleteWebhookRequest { name }, send).await
     }
 }
 

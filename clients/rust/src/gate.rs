@@ -8,7 +8,7 @@ use futures::future::BoxFuture;
 use tower::BoxError;
 use tower::filter::{AsyncFilterLayer, AsyncPredicate};
 
-use super::{CHANGES, CHECKS, Client, Error, WRITES, is_unavailable};
+use super::{Client, Error, is_unavailable, retry};
 
 /// Asks the gate about each request of a service. See [`Client::gate_layer`].
 pub struct Gate<F> {
@@ -34,7 +34,7 @@ impl Client {
     pub async fn gate(&self, request: v1::CheckRequest) -> Result<v1::GateResponse, Error> {
         let send = async |channel, request| GateServiceClient::new(channel).gate(request).await;
         let missing = |answer: &v1::GateResponse| answer.check.as_ref().is_none_or(is_unavailable).into();
-        Ok(self.call_for_best(CHECKS, request, send, missing).await?)
+        Ok(self.call_for_best(retry::CHECK, request, send, missing).await?)
     }
 
     /// A layer that lets a request through only if the gate lets its call pass. Otherwise the error is [`Stopped`].
@@ -48,18 +48,6 @@ impl Client {
     /// ```
     pub fn gate_layer<R, F: Fn(&R) -> v1::CheckRequest>(&self, call_of: F) -> AsyncFilterLayer<Gate<F>> {
         AsyncFilterLayer::new(Gate { client: self.clone(), call_of: Arc::new(call_of) })
-    }
-
-    /// The stage of each registry, and what the gate has done in so many days.
-    pub async fn rollout(&self, days: u32) -> Result<v1::Rollout, Error> {
-        let send = async |channel, request| GateServiceClient::new(channel).get_rollout(request).await;
-        Ok(self.call(WRITES, v1::GetRolloutRequest { days }, send).await?)
-    }
-
-    /// Sets the stage of a registry.
-    pub async fn set_rollout(&self, request: v1::SetRolloutRequest) -> Result<v1::RegistryStage, Error> {
-        let send = async |channel, request| GateServiceClient::new(channel).set_rollout(request).await;
-        Ok(self.call(CHANGES, request, send).await?)
     }
 }
 

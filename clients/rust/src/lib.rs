@@ -28,35 +28,27 @@
 //! A stream and an import go to the first router that takes them and are not repeated. Changes of
 //! registries, tenants and rules have 14 s and 30 s: they are answered once all shards have been told.
 //!
-//! Start at [`Client`]. `attempts` is the policy, `import` sends list files, `suppress` and `exempt` are
-//! opt-outs and exemptions, `catalog` changes registries, tenants and rules, `keys` API keys,
-//! `audit` reads the audit log, `gate` asks the gate, `events` follows events and keeps webhooks,
-//! `cluster` is for its operators: plans have 18 s and 40 s, since the nodes are asked first;
-//! `backup` makes and restores backups, on the first router that takes them;
-//! `versions` activates what was loaded: with 240 s and 300 s, since replicas may have to read a version first, and to ask
-//! again changes nothing.
+//! Every RPC declares its retry class in its .proto file; `dnc/v1/options.proto` lists the time limits of each class.
+//!
+//! Start at [`Client`]. Most unary methods are generated (`operations`). The other modules contain the retry loop (`attempts`),
+//! streams, uploads, and bulk writes.
 
 mod attempts;
-mod audit;
 mod backup;
-mod catalog;
-mod cluster;
 mod events;
 mod exempt;
 mod gate;
 mod import;
-mod keys;
 mod known;
+mod operations;
+mod retry;
 mod suppress;
-mod sync;
-mod versions;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_proto::v1::check_service_client::CheckServiceClient;
 use dnc_proto::v1::registry_service_client::RegistryServiceClient;
-use dnc_proto::v1::report_service_client::ReportServiceClient;
 use dnc_proto::{TENANT_KEY, v1};
 pub use dnc_tls::CaFile;
 use futures::Stream;
@@ -76,20 +68,6 @@ const MAX_ANSWER_BYTES: usize = 256 << 20;
 const CONNECT: Duration = Duration::from_millis(300);
 /// How often a connection is asked whether it lives while calls are open, and how long it may take to answer.
 const KEEPALIVE: Duration = Duration::from_secs(10);
-
-/// Checks.
-const CHECKS: Policy = Policy {
-    attempt: Duration::from_millis(300),
-    total: Duration::from_millis(1_000),
-    pause: Duration::from_millis(5),
-};
-/// Opt-outs and registries.
-const WRITES: Policy =
-    Policy { attempt: Duration::from_secs(6), total: Duration::from_secs(10), pause: Duration::from_millis(50) };
-
-/// Changes of the catalog: longer than a router tries to tell all shards.
-const CHANGES: Policy =
-    Policy { attempt: Duration::from_secs(14), total: Duration::from_secs(30), pause: Duration::from_millis(50) };
 
 /// Speaks to one or several routers. Clones share connections, which open at first use.
 #[derive(Clone)]
@@ -156,6 +134,11 @@ impl Error {
             _ => None,
         }
     }
+
+    /// The details of a failed import or activation.
+    pub fn import_failure(&self) -> Option<v1::ImportFailure> {
+        dnc_proto::status::failure_of(self.status()?)
+    }
 }
 
 impl From<Status> for Error {
@@ -195,7 +178,12 @@ impl Client {
         if channels.is_empty() {
             return Err(Error::NoRouter);
         }
-        Ok(Self { routers: Attempts::new(Arc::from(channels)), tenant: None, authorization: None, bulks: WRITES })
+        Ok(Self {
+            routers: Attempts::new(Arc::from(channels)),
+            tenant: None,
+            authorization: None,
+            bulks: retry::STANDARD,
+        })
     }
 
     /// The same client, calling for this tenant instead of the default one.
@@ -214,19 +202,19 @@ impl Client {
 
     /// The same client, trying bulks of opt-outs and exemptions for so long until each item is settled.
     pub fn with_patience(self, total: Duration) -> Self {
-        Self { bulks: Policy { total, ..WRITES }, ..self }
+        Self { bulks: Policy { total, ..retry::STANDARD }, ..self }
     }
 
     /// May this number be called?
     pub async fn check(&self, request: v1::CheckRequest) -> Result<v1::CheckResponse, Error> {
         let send = async |channel, request| checks(channel).check(request).await;
         let missing = |answer: &v1::CheckResponse| u32::from(is_unavailable(answer));
-        Ok(self.call_for_best(CHECKS, request, send, missing).await?)
+        Ok(self.call_for_best(retry::CHECK, request, send, missing).await?)
     }
 
     /// May these numbers be called?
     pub async fn bulk_check(&self, request: v1::BulkCheckRequest) -> Result<v1::BulkCheckResponse, Error> {
-        let policy = CHECKS.for_numbers(request.items.len());
+        let policy = retry::CHECK.for_numbers(request.items.len());
         let send = async |channel, request| checks(channel).bulk_check(request).await;
         let missing = |answer: &v1::BulkCheckResponse| {
             let missing = answer.results.iter().filter(|result| is_unavailable(result)).count();
@@ -245,16 +233,19 @@ impl Client {
         Ok(response.into_inner())
     }
 
-    /// What was checked in a period.
-    pub async fn compliance(&self, request: v1::ComplianceRequest) -> Result<v1::ComplianceReport, Error> {
-        let send = async |channel, request| reports(channel).get_compliance(request).await;
-        Ok(self.call(audit::for_report(request.audit_time_s), request, send).await?)
-    }
-
-    /// What is held now.
-    pub async fn stats(&self, request: v1::StatsRequest) -> Result<v1::Stats, Error> {
-        let send = async |channel, request| reports(channel).get_stats(request).await;
-        Ok(self.call(WRITES, request, send).await?)
+    /// Makes one attempt, on the first router that is ready.
+    async fn call_once<M, R, F>(
+        &self,
+        timeout: Duration,
+        message: M,
+        send: impl FnOnce(Channel, Request<M>) -> F,
+    ) -> Result<R, Error>
+    where
+        F: Future<Output = Result<Response<R>, Status>>,
+    {
+        let mut request = self.named(message);
+        request.set_timeout(timeout);
+        Ok(send(self.routers.first_alive(CONNECT).await?, request).await?.into_inner())
     }
 
     /// Makes a call to which any answer is final.
@@ -337,10 +328,6 @@ fn registries(channel: Channel) -> RegistryServiceClient<Channel> {
     RegistryServiceClient::new(channel).max_decoding_message_size(MAX_ANSWER_BYTES)
 }
 
-fn reports(channel: Channel) -> ReportServiceClient<Channel> {
-    ReportServiceClient::new(channel).max_decoding_message_size(MAX_ANSWER_BYTES)
-}
-
 fn is_unavailable(response: &v1::CheckResponse) -> bool {
     response.unknown_cause() == v1::UnknownCause::Unavailable
 }
@@ -384,7 +371,7 @@ mod tests {
         let client = Client::new([nobody().await, nobody().await]).expect("addresses");
         let send = async |channel, request| suppressions(channel).add_suppression(request).await;
         let failed =
-            client.call(CHECKS, v1::AddSuppressionRequest::default(), send).await.expect_err("nobody is there");
+            client.call(retry::CHECK, v1::AddSuppressionRequest::default(), send).await.expect_err("nobody is there");
         assert_eq!(failed.status.code(), Code::Unavailable);
         assert!(!failed.maybe_done, "{failed:?}");
     }

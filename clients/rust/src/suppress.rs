@@ -1,4 +1,4 @@
-//! Opt-outs: written, found, carried around.
+//! Opt-outs: removals, bulk writes, export and import.
 
 use std::path::Path;
 
@@ -14,7 +14,7 @@ use tonic::transport::Channel;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::known::{Known, open_items};
-use super::{CONNECT, Client, Error, MAX_ANSWER_BYTES, WRITES, name, unconfirmed};
+use super::{CONNECT, Client, Error, MAX_ANSWER_BYTES, name, retry, unconfirmed};
 
 /// Bytes of a file sent at a time.
 const CHUNK_BYTES: usize = 256 << 10;
@@ -26,16 +26,6 @@ const ENTRIES: u32 = 1_000;
 // === impl Client ===
 
 impl Client {
-    /// Lists a number in a live registry. Makes the request id if there is none.
-    pub async fn add_suppression(
-        &self,
-        mut request: v1::AddSuppressionRequest,
-    ) -> Result<v1::AddSuppressionResponse, Error> {
-        let request_id = name(&mut request.request_id);
-        let send = async |channel, request| suppressions(channel).add_suppression(request).await;
-        self.call(WRITES, request, send).await.map_err(|failed| unconfirmed(failed, request_id))
-    }
-
     /// Lists many numbers. Makes the request id if there is none. Each result says what became of its number.
     pub async fn bulk_add_suppressions(
         &self,
@@ -68,13 +58,7 @@ impl Client {
         }
         let request_id = name(&mut request.request_id);
         let send = async |channel, request| suppressions(channel).remove_suppression(request).await;
-        self.call(WRITES, request, send).await.map_err(|failed| unconfirmed(failed, request_id))
-    }
-
-    /// Erases what was said of a person; what ended when stays. To repeat it is safe.
-    pub async fn erase_number(&self, request: v1::EraseNumberRequest) -> Result<v1::EraseNumberResponse, Error> {
-        let send = async |channel, request| suppressions(channel).erase_number(request).await;
-        Ok(self.call(WRITES, request, send).await?)
+        self.call(retry::STANDARD, request, send).await.map_err(|failed| unconfirmed(failed, request_id))
     }
 
     /// Removes many numbers. Makes the request id if there is none. Each result says what became of its number.
@@ -112,25 +96,6 @@ impl Client {
             Some(answer) => Ok(answer),
             None => done.map_err(|failed| unconfirmed(failed, request_id)),
         }
-    }
-
-    /// Notes that somebody made sure of a number's entries. Makes the request id if there is none.
-    pub async fn verify_suppression(
-        &self,
-        mut request: v1::VerifySuppressionRequest,
-    ) -> Result<v1::VerifySuppressionResponse, Error> {
-        let request_id = name(&mut request.request_id);
-        let send = async |channel, request| suppressions(channel).verify_suppression(request).await;
-        self.call(WRITES, request, send).await.map_err(|failed| unconfirmed(failed, request_id))
-    }
-
-    /// Finds entries.
-    pub async fn search_suppressions(
-        &self,
-        request: v1::SearchSuppressionsRequest,
-    ) -> Result<v1::SearchSuppressionsResponse, Error> {
-        let send = async |channel, request| suppressions(channel).search_suppressions(request).await;
-        Ok(self.call(WRITES, request, send).await?)
     }
 
     /// All entries as text. What came is whole only if the stream ends without an error. Not repeated when the router goes away.

@@ -1,0 +1,21 @@
+//! The time limits of each retry class that `dnc/v1/options.proto` defines.
+
+use std::time::Duration;
+
+use super::attempts::Policy;
+
+pub const CHECK: Policy = policy(300, 1_000, 5);
+pub const STANDARD: Policy = policy(6_000, 10_000, 50);
+pub const LOOKUP: Policy = policy(12_000, 15_000, 50);
+/// Longer than a router tries to notify all shards.
+pub const CHANGE: Policy = policy(14_000, 30_000, 50);
+pub const PLAN: Policy = policy(18_000, 40_000, 100);
+pub const ACTIVATION: Policy = policy(240_000, 300_000, 200);
+
+const fn policy(attempt_ms: u64, total_ms: u64, pause_ms: u64) -> Policy {
+    Policy {
+        attempt: Duration::from_millis(attempt_ms),
+        total: Duration::from_millis(total_ms),
+        pause: Duration::from_millis(pause_ms),
+    }
+}
