@@ -4,33 +4,16 @@
 //! a status other than OK means that a request was wrong or a write did not happen. Start at
 //! [`services`].
 
-/// The span of a call. An id that its caller chose can hold a number, so logs and traces get it as [`shown_id`] says.
-macro_rules! call_span {
-    ($service:ident, $name:literal, $request_id:expr) => {
-        tracing::info_span!($name, api = "grpc", request_id = crate::api::grpc::shown_id(&$service.0, $request_id))
-    };
-}
-
-mod audit;
-mod backup;
+mod batches;
 mod bulk;
 mod check;
-mod cluster;
 mod direct;
-mod event;
-mod exemption;
 mod gate;
-mod key;
 mod packed;
-mod registry;
-mod report;
-mod rule;
+mod services;
 mod single;
 mod stream;
-mod suppression;
-mod sync;
-mod tenant;
-mod versions;
+mod transfers;
 
 use dnc_proto::{REQUEST_ID_KEY, TENANT_KEY};
 use std::convert::Infallible;
@@ -40,22 +23,6 @@ use dnc_core::ids::TenantId;
 use dnc_meta_client::trace::{Parent, TRACEPARENT};
 use dnc_proto::served::check_service_server::{self, CheckServiceServer};
 use dnc_proto::v1;
-use dnc_proto::v1::audit_service_server::AuditServiceServer;
-use dnc_proto::v1::backup_service_server::BackupServiceServer;
-use dnc_proto::v1::cluster_service_server::ClusterServiceServer;
-use dnc_proto::v1::event_service_server::EventServiceServer;
-use dnc_proto::v1::exemption_service_server::ExemptionServiceServer;
-use dnc_proto::v1::gate_service_server::GateServiceServer;
-use dnc_proto::v1::key_service_server::KeyServiceServer;
-use dnc_proto::v1::registry_service_server::RegistryServiceServer;
-use dnc_proto::v1::report_service_server::ReportServiceServer;
-use dnc_proto::v1::rule_service_server::RuleServiceServer;
-use dnc_proto::v1::suppression_service_server::SuppressionServiceServer;
-use dnc_proto::v1::sync_service_server::SyncServiceServer;
-use dnc_proto::v1::tenant_service_server::TenantServiceServer;
-use dnc_proto::v1::version_service_server::VersionServiceServer;
-use dnc_proto::v1::webhook_service_server::WebhookServiceServer;
-use dnc_read::failure::Failure;
 use dnc_read::privacy::{log_key, masked};
 use futures::future::{BoxFuture, ready};
 use futures::{FutureExt, TryFutureExt};
@@ -79,27 +46,6 @@ use crate::grpc_status::{name, named_error, status};
 /// Largest request, bytes: a bulk of the most numbers with the longest ids, or a piece of an import.
 const MAX_REQUEST_BYTES: usize = 16 << 20;
 
-/// The services that health reports on; the empty name is the whole process.
-const SERVICES: [&str; 17] = [
-    "",
-    "dnc.v1.AuditService",
-    "dnc.v1.BackupService",
-    "dnc.v1.CheckService",
-    "dnc.v1.ClusterService",
-    "dnc.v1.EventService",
-    "dnc.v1.ExemptionService",
-    "dnc.v1.GateService",
-    "dnc.v1.KeyService",
-    "dnc.v1.RegistryService",
-    "dnc.v1.ReportService",
-    "dnc.v1.RuleService",
-    "dnc.v1.SuppressionService",
-    "dnc.v1.SyncService",
-    "dnc.v1.TenantService",
-    "dnc.v1.VersionService",
-    "dnc.v1.WebhookService",
-];
-
 /// All gRPC services. Checks are not looked for among the others, which costs about as much as judging one.
 #[derive(Clone)]
 pub struct Services {
@@ -119,34 +65,8 @@ pub fn services(state: &State) -> Result<(Services, HealthReporter), tonic_refle
     // Many tools ask by the older version alone.
     let (reflection, older_reflection) = (described().build_v1()?, described().build_v1alpha()?);
     let mut routes = Routes::builder();
-    routes
-        .add_service(
-            RegistryServiceServer::new(registry::Service(state.clone())).max_decoding_message_size(MAX_REQUEST_BYTES),
-        )
-        .add_service(ClusterServiceServer::new(cluster::Service(state.clone())))
-        .add_service(BackupServiceServer::new(backup::Service(state.clone())))
-        .add_service(ReportServiceServer::new(report::Service(state.clone())))
-        .add_service(KeyServiceServer::new(key::Service(state.clone())))
-        .add_service(TenantServiceServer::new(tenant::Service(state.clone())))
-        .add_service(SyncServiceServer::new(sync::Service(state.clone())))
-        .add_service(RuleServiceServer::new(rule::Service(state.clone())))
-        .add_service(
-            SuppressionServiceServer::new(suppression::Service(state.clone()))
-                .max_decoding_message_size(MAX_REQUEST_BYTES),
-        )
-        .add_service(
-            ExemptionServiceServer::new(exemption::Service(state.clone())).max_decoding_message_size(MAX_REQUEST_BYTES),
-        )
-        .add_service(VersionServiceServer::new(versions::Service(state.clone())))
-        .add_service(
-            AuditServiceServer::new(audit::Service(state.clone())).max_decoding_message_size(MAX_REQUEST_BYTES),
-        )
-        .add_service(GateServiceServer::new(gate::Service(state.clone())))
-        .add_service(EventServiceServer::new(event::Service(state.clone())))
-        .add_service(WebhookServiceServer::new(event::Service(state.clone())))
-        .add_service(health)
-        .add_service(reflection)
-        .add_service(older_reflection);
+    services::add_services(&mut routes, state);
+    routes.add_service(health).add_service(reflection).add_service(older_reflection);
     let checks = CheckServiceServer::new(check::Service(state.clone())).max_decoding_message_size(MAX_REQUEST_BYTES);
     Ok((Services { state: state.clone(), checks, others: routes.routes().prepare() }, reporter))
 }
@@ -189,7 +109,8 @@ impl Service<Request<Incoming>> for Services {
 /// Tells health whether this router can answer.
 pub async fn report(reporter: &HealthReporter, ready: bool) {
     let status = if ready { ServingStatus::Serving } else { ServingStatus::NotServing };
-    for service in SERVICES {
+    // The empty name is the whole process.
+    for service in [""].iter().chain(dnc_proto::endpoint::SERVICES) {
         reporter.set_service_status(service, status).await;
     }
 }
@@ -199,16 +120,6 @@ pub async fn report(reporter: &HealthReporter, ready: bool) {
 fn tenant(state: &State, metadata: &MetadataMap) -> Result<TenantId, Status> {
     let given = metadata.get(TENANT_KEY).map(|name| name.as_bytes());
     caller::tenant(&state.cluster.known(), given).map_err(|why| status(&why))
-}
-
-/// Answers a call for the tenant that it names.
-async fn for_tenant<M, T, E: Failure, F: Future<Output = Result<T, E>>>(
-    state: &State,
-    request: tonic::Request<M>,
-    work: impl FnOnce(TenantId, M) -> F,
-) -> Result<tonic::Response<T>, Status> {
-    let (tenant, request_id) = (tenant(state, request.metadata())?, caller::grpc_request_id(request.metadata()));
-    Ok(named(work(tenant, request.into_inner()).await.map_err(|why| status(&why))?, &request_id))
 }
 
 /// A request's id as spans show it: with the numbers that it may hold named by the cluster's key.

@@ -14,6 +14,7 @@ use utoipa_axum::routes;
 
 use super::problem::Problem;
 use super::read::{Body, Params};
+use crate::api::operations::Call;
 use crate::api::state::State;
 
 /// Where backups are.
@@ -28,11 +29,7 @@ pub struct PlaceParams {
 
 /// The routes.
 pub fn routes() -> OpenApiRouter<State> {
-    OpenApiRouter::new()
-        .routes(routes!(list, create))
-        .routes(routes!(verify))
-        .routes(routes!(restore))
-        .routes(routes!(confirm))
+    OpenApiRouter::new().routes(routes!(list, create)).routes(routes!(verify)).routes(routes!(restore))
 }
 
 /// Lists the backups in a place, those included that were never completed.
@@ -45,10 +42,10 @@ pub fn routes() -> OpenApiRouter<State> {
     responses((status = 200, description = "The backups, the newest first.", body = v1::BackupList))
 )]
 pub async fn list(
-    Shared(state): Shared<State>,
-    Params(params): Params<PlaceParams>,
+    call: Call,
+    Params(PlaceParams { place }): Params<PlaceParams>,
 ) -> Result<Json<v1::BackupList>, Problem> {
-    state.backups.list(&params.place).await.map(Json).map_err(|why| Problem::of(&why))
+    call.list_backups(v1::ListBackupsRequest { place }).await.map(Json).map_err(|why| Problem::of(&*why.0))
 }
 
 /// Makes a backup while the cluster serves: everything acknowledged before is in it.
@@ -112,21 +109,6 @@ pub async fn restore(
         state.backups.restore(&asked.place, &asked.name, asked.confirm, &progress).await
     })
     .await
-}
-
-/// Says that opt-outs that came after the backup which the cluster was restored from are there too: numbers can be CLEAR again.
-#[utoipa::path(
-    post,
-    path = "/api/v1/cluster/backups/confirm",
-    operation_id = "confirm_restore",
-    tag = "cluster",
-    responses(
-        (status = 200, description = "Numbers can be CLEAR again.", body = v1::RestoreConfirmed),
-        (status = 409, description = "The cluster was not restored from a backup, or is only being restored.")
-    )
-)]
-pub async fn confirm(Shared(state): Shared<State>) -> Result<Json<v1::RestoreConfirmed>, Problem> {
-    state.backups.confirm().await.map(Json).map_err(|why| Problem::of(&why))
 }
 
 /// Does it apart from the request, so that it ends in order when the caller leaves; nobody is told how far it is.

@@ -1,18 +1,20 @@
-//! The cluster's operators over REST, with the names of `dnc.v1`'s messages.
+//! Cluster routes whose input differs from the RPC's request message.
 
 use axum::Json;
-use axum::extract::State as Shared;
-use dnc_admin::operate::Error;
+use axum::http::StatusCode;
 use dnc_proto::v1;
 use dnc_proto::v1::explain_request::What;
+use dnc_read::failure::{Failure, Invalid};
 use serde::Deserialize;
 use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::openapi::PhoneText;
-use super::problem::Problem;
-use super::read::Params;
+use super::openapi::{KeyHeader, PhoneText};
+use super::problem::{Problem, body_problem};
+use super::read::{NamePath, OptionalBody, Params};
+use super::write_id::WriteId;
+use crate::api::operations::Call;
 use crate::api::state::State;
 
 /// What is to be explained: one of these.
@@ -33,60 +35,37 @@ pub struct WhyParams {
 
 /// The routes.
 pub fn routes() -> OpenApiRouter<State> {
-    OpenApiRouter::new()
-        .routes(routes!(status))
-        .routes(routes!(nodes))
-        .routes(routes!(shards))
-        .routes(routes!(history))
-        .routes(routes!(why))
+    OpenApiRouter::new().routes(routes!(why))
 }
 
-/// Shows whether the cluster is healthy, why not, and what to do about it.
-#[utoipa::path(
-    get,
-    path = "/api/v1/cluster/status",
-    operation_id = "get_cluster_status",
-    tag = "cluster",
-    responses((status = 200, description = "How it stands, healthy or not.", body = v1::ClusterStatus))
-)]
-pub async fn status(Shared(state): Shared<State>) -> Json<v1::ClusterStatus> {
-    Json(state.operators.status().await)
+/// The routes that take an `Idempotency-Key`.
+pub fn keyed_routes() -> OpenApiRouter<State> {
+    OpenApiRouter::new().routes(routes!(drain))
 }
 
-/// Lists the nodes.
+/// Has a node give its replicas and leaderships away. Refused at once if they have nowhere to go.
 #[utoipa::path(
-    get,
-    path = "/api/v1/cluster/nodes",
-    operation_id = "list_nodes",
+    post,
+    path = "/api/v1/cluster/nodes/{id}/drain",
+    operation_id = "drain_node",
     tag = "cluster",
-    responses((status = 200, description = "All nodes that joined and were not retired.", body = v1::ClusterNodes))
+    params(("id" = u64, Path, description = "The node."), KeyHeader),
+    request_body = Option<v1::ApplyPlanRequest>,
+    responses(
+        (status = 202, description = "The plan is carried out.", body = v1::PlanStarted),
+        (status = 404, description = "There is no such node.")
+    )
 )]
-pub async fn nodes(Shared(state): Shared<State>) -> Json<v1::ClusterNodes> {
-    Json(state.operators.nodes().await)
-}
-
-/// Lists the shards.
-#[utoipa::path(
-    get,
-    path = "/api/v1/cluster/shards",
-    operation_id = "list_shards",
-    tag = "cluster",
-    responses((status = 200, description = "All shards, with their replicas.", body = v1::ClusterShards))
-)]
-pub async fn shards(Shared(state): Shared<State>) -> Json<v1::ClusterShards> {
-    Json(state.operators.shards().await)
-}
-
-/// Lists the plan that is carried out and those that have ended, the newest first.
-#[utoipa::path(
-    get,
-    path = "/api/v1/cluster/history",
-    operation_id = "get_plan_history",
-    tag = "cluster",
-    responses((status = 200, description = "The plans.", body = v1::PlanHistory))
-)]
-pub async fn history(Shared(state): Shared<State>) -> Json<v1::PlanHistory> {
-    Json(state.operators.history().await)
+pub async fn drain(
+    call: Call,
+    NamePath(node): NamePath,
+    id: WriteId,
+    OptionalBody(asked): OptionalBody<v1::ApplyPlanRequest>,
+) -> Result<(StatusCode, Json<v1::PlanStarted>), Problem> {
+    let node = node.parse().map_err(|_| Problem::field("id", &Invalid::new("id", "the number of a node")))?;
+    let request_id = id.named(&asked.request_id).map_err(Problem::in_body)?;
+    let started = call.drain_node(v1::DrainNodeRequest { node, throttle: asked.throttle, request_id }).await;
+    Ok((StatusCode::ACCEPTED, Json(started.map_err(|why| body_problem(why, &[]))?)))
 }
 
 /// Explains what a shard, a node or the shard of a number is doing, and what to do about it.
@@ -101,20 +80,15 @@ pub async fn history(Shared(state): Shared<State>) -> Json<v1::PlanHistory> {
         (status = 404, description = "There is no such shard or node.")
     )
 )]
-pub async fn why(
-    Shared(state): Shared<State>,
-    Params(params): Params<WhyParams>,
-) -> Result<Json<v1::Explanation>, Problem> {
+pub async fn why(call: Call, Params(params): Params<WhyParams>) -> Result<Json<v1::Explanation>, Problem> {
     let what = match (params.phone_number, params.shard, params.node) {
         (Some(number), None, None) => What::PhoneNumber(number),
         (None, Some(shard), None) => What::Shard(shard),
         (None, None, Some(node)) => What::Node(node),
         _ => return Err(Problem::malformed("one of phone_number, shard and node is needed")),
     };
-    state.operators.explain(v1::ExplainRequest { what: Some(what) }).await.map(Json).map_err(|why| match why {
-        Error::Invalid(invalid) if invalid.field == "phone_number" => {
-            Problem::not_a_number("phone_number", &invalid.detail)
-        }
-        why => Problem::in_body(why),
+    call.explain(v1::ExplainRequest { what: Some(what) }).await.map(Json).map_err(|why| match why.0.invalid() {
+        Some(invalid) if invalid.field == "phone_number" => Problem::not_a_number("phone_number", &invalid.detail),
+        _ => body_problem(why, &[]),
     })
 }

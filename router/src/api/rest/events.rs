@@ -1,8 +1,7 @@
-//! Events as server-sent events, and how they stand.
+//! Events as server-sent events.
 
 use std::convert::Infallible;
 
-use axum::Json;
 use axum::body::Body;
 use axum::extract::{RawQuery, State as Shared};
 use axum::http::{HeaderMap, header};
@@ -23,7 +22,7 @@ pub const PATH: &str = "/api/v1/dnc/events";
 
 /// The routes.
 pub fn routes() -> OpenApiRouter<State> {
-    OpenApiRouter::new().routes(routes!(subscribe)).routes(routes!(info))
+    OpenApiRouter::new().routes(routes!(subscribe))
 }
 
 /// Reads parameters that may be repeated, unless one is unknown. Patterns can hold commas, and the others can be lists.
@@ -86,16 +85,4 @@ async fn subscribe(
         messages.map(|message| Ok::<_, Infallible>(format!("id: {}\ndata: {}\n\n", message.cursor, message.json())));
     let headers = [(header::CONTENT_TYPE.as_str(), "text/event-stream"), ("x-accel-buffering", "no")];
     Ok((headers, Body::from_stream(lines)).into_response())
-}
-
-/// How many subscribe on this router, what its limits are, and whether it hears all shards.
-#[utoipa::path(
-    get,
-    path = "/api/v1/dnc/events/info",
-    operation_id = "read_events_info",
-    tag = "event",
-    responses((status = 200, description = "How it stands.", body = v1::EventsInfo))
-)]
-async fn info(Shared(state): Shared<State>, By(by): By) -> Json<v1::EventsInfo> {
-    Json(state.events.info(&by))
 }

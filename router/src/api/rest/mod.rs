@@ -9,23 +9,18 @@
 mod audit;
 mod authenticate;
 mod backups;
+mod batches;
 mod browser;
 mod bulk;
 mod check;
 mod claim;
 mod cluster;
-mod cluster_plans;
-mod cluster_recovery;
-mod cluster_upgrade;
 mod console;
-mod erase;
 mod events;
-mod exemptions;
-mod exemptions_many;
 mod frame;
 mod gate;
+mod handlers;
 mod import;
-mod keys;
 mod limits;
 mod openapi;
 mod problem;
@@ -34,13 +29,9 @@ mod read;
 mod registries;
 mod registry_body;
 mod report;
-mod rules;
 mod socket;
-mod suppression;
-mod suppression_bulk;
 mod suppression_lists;
 mod sync;
-mod tenants;
 #[cfg(test)]
 mod tests;
 mod versions;
@@ -83,14 +74,10 @@ pub fn router(state: State, metrics: Metrics) -> Router {
 /// What is answered at once, within the time that any request has.
 fn brief() -> Vec<OpenApiRouter<State>> {
     vec![
+        handlers::brief(),
         check::routes(),
         registries::routes(),
-        tenants::routes(),
-        keys::routes(),
-        report::routes(),
         cluster::routes(),
-        cluster_upgrade::routes(),
-        erase::routes(),
         audit::routes(),
         gate::routes(),
         webhooks::routes(),
@@ -99,20 +86,13 @@ fn brief() -> Vec<OpenApiRouter<State>> {
 
 /// The same, with writes that take an `Idempotency-Key`.
 fn keyed() -> Vec<OpenApiRouter<State>> {
-    vec![
-        suppression::routes(),
-        suppression_bulk::routes(),
-        exemptions::routes(),
-        exemptions_many::routes(),
-        rules::routes(),
-        cluster_plans::routes(),
-        cluster_recovery::routes(),
-    ]
+    vec![handlers::keyed(), batches::routes(), cluster::keyed_routes()]
 }
 
 /// What sends or receives for long, and limits its own time.
 fn long() -> Vec<OpenApiRouter<State>> {
     vec![
+        handlers::long(),
         suppression_lists::long_routes(),
         import::routes(),
         versions::routes(),

@@ -1,26 +1,7 @@
-//! The document that describes REST, made from the handlers, and a page to browse it.
+//! The OpenAPI document, built from the annotations of the handlers, and a page to browse it.
 //!
-//! # How a handler gets into the document
-//!
-//! 1. Annotate it with `#[utoipa::path(...)]`: method, `path`, `operation_id` (`verb_thing`, unique),
-//!    `tag` (one of [`TAGS`]), `params(...)`, `request_body`, `responses(...)`. The doc comment's first
-//!    line is the summary, the rest the description.
-//! 2. Register it in the file's `routes()` by `.routes(routes!(handler))`; several methods of one path
-//!    go into one `routes!`. That makes the route and the entry in the document; generics are inferred.
-//! 3. Bodies and answers are messages of `dnc.v1`: `proto/json.rs` lists them, with every limit that the handler keeps. Where one has
-//!    to be a type of its own it derives `ToSchema`, types for [`super::read::Params`] derive `IntoParams` with
-//!    `#[into_params(parameter_in = Query)]`. Name a type for the reader, since all names share one space: `#[schema(as =
-//!    NewRegistry)]`. A phone number is `#[schema(value_type = PhoneText)]`. Limits are `max_length`, `max_items`, `minimum`, `pattern`
-//!    (a text that must not be blank is `pattern = r"\S"`, words are `pattern = "^(a|b)$"`). A field that may be left out is an
-//!    `Option` or has `#[serde(default)]`.
-//! 4. Headers: [`TenantHeader`] where the handler takes `Tenant`, [`KeyHeader`] where it takes
-//!    `WriteId`. `x-request-id` and `Retry-After` are added by [`document`].
-//! 5. Errors: [`document`] adds those that every handler can answer with, and the body of all of them.
-//!    So name only what is special, by `(status = 404, description = "...")` and nothing more.
-//! 6. Streams: `request_body(content = Vec<u8>, content_type = "application/octet-stream")`; for
-//!    multipart a struct that only describes, `#[schema(value_type = String, format = Binary)]` for its
-//!    files. Streamed answers: `body = String, content_type = "text/csv"`. Register them in
-//!    [`super::long`], where no time limit cuts them off.
+//! Most handlers and their annotations are generated; `docs/adding-an-endpoint.md` also covers hand-written ones. [`document`] adds
+//! what all operations share: `x-request-id`, `Retry-After`, the common errors, and the body of every error.
 
 mod texts;
 

@@ -18,6 +18,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use self::code::Code;
+use crate::api::operations::Error;
 
 /// The media type of every error.
 pub const MEDIA_TYPE: &str = "application/problem+json";
@@ -130,8 +131,7 @@ impl Problem {
 
     /// An import that failed: with its bad lines, or with what its guard stops and the version that waits.
     pub fn of_import(failure: import::Error) -> Self {
-        let import = failure.details().map(Box::new);
-        Self { import, ..Self::in_parameters(failure) }
+        parameter_problem(Error::of_import(failure))
     }
 
     /// The same problem, with what is wrong where.
@@ -265,6 +265,19 @@ impl IntoResponse for Problem {
         response.extensions_mut().insert(self);
         response
     }
+}
+
+/// The problem of an operation whose request came from the path and the query.
+pub fn parameter_problem(Error(mut details): Error) -> Problem {
+    Problem { import: details.import.take().map(Box::new), ..Problem::in_parameters(*details) }
+}
+
+/// The problem of an operation whose request came from the body, except for the fields `in_path`.
+pub fn body_problem(Error(mut details): Error, in_path: &[&str]) -> Problem {
+    if details.invalid().is_some_and(|why| in_path.contains(&why.field)) {
+        return parameter_problem(Error(details));
+    }
+    Problem { import: details.import.take().map(Box::new), ..Problem::in_body(*details) }
 }
 
 /// Writes out the problem of an answer that is an error. Other answers stay as they are.

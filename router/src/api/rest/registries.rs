@@ -1,9 +1,7 @@
-//! Registries over REST.
+//! Registry routes whose JSON differs from the RPC's messages.
 
 use axum::Json;
-use axum::extract::State as Shared;
 use axum::http::StatusCode;
-use dnc_lists::registries::{Error, Found};
 use dnc_proto::json::{NewRegistry, RegistryBody, RegistryChange};
 use dnc_proto::v1;
 use serde::Serialize;
@@ -12,10 +10,10 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::openapi::RegistryPath;
-use super::problem::Problem;
+use super::problem::{Problem, body_problem, parameter_problem};
 use super::read::{Body, NamePath};
 use super::registry_body;
-use crate::api::catalog::{self, Detail};
+use crate::api::operations::Call;
 use crate::api::state::State;
 
 /// All versions of a registry, newest first.
@@ -27,38 +25,7 @@ pub struct Versions {
 
 /// The routes.
 pub fn routes() -> OpenApiRouter<State> {
-    OpenApiRouter::new()
-        .routes(routes!(list, create))
-        .routes(routes!(show, patch, put, retire))
-        .routes(routes!(versions))
-}
-
-/// All registries; of their versions, what each covers is left out.
-#[utoipa::path(
-    get,
-    path = "/api/v1/dnc/registries",
-    operation_id = "list_registries",
-    tag = "registry",
-    responses((status = 200, description = "All of them.", body = v1::ListRegistriesResponse))
-)]
-pub async fn list(Shared(state): Shared<State>) -> Json<v1::ListRegistriesResponse> {
-    Json(catalog::registries(&state.registries.list().catalog))
-}
-
-/// One registry.
-#[utoipa::path(
-    get,
-    path = "/api/v1/dnc/registries/{id}",
-    operation_id = "read_registry",
-    tag = "registry",
-    params(RegistryPath),
-    responses(
-        (status = 200, description = "It.", body = v1::Registry),
-        (status = 404, description = "There is no such registry."),
-    )
-)]
-pub async fn show(Shared(state): Shared<State>, NamePath(named): NamePath) -> Result<Json<v1::Registry>, Problem> {
-    answer(state.registries.get(&named).await)
+    OpenApiRouter::new().routes(routes!(create)).routes(routes!(patch, put)).routes(routes!(versions))
 }
 
 /// The versions of a registry, newest first.
@@ -73,8 +40,9 @@ pub async fn show(Shared(state): Shared<State>, NamePath(named): NamePath) -> Re
         (status = 404, description = "There is no such registry."),
     )
 )]
-pub async fn versions(Shared(state): Shared<State>, NamePath(named): NamePath) -> Result<Json<Versions>, Problem> {
-    let Json(v1::Registry { name, versions, .. }) = answer(state.registries.get(&named).await)?;
+pub async fn versions(call: Call, NamePath(named): NamePath) -> Result<Json<Versions>, Problem> {
+    let found = call.get_registry(v1::GetRegistryRequest { registry: named }).await;
+    let v1::Registry { name, versions, .. } = found.map_err(parameter_problem)?;
     Ok(Json(Versions { registry: name, versions }))
 }
 
@@ -90,12 +58,9 @@ pub async fn versions(Shared(state): Shared<State>, NamePath(named): NamePath) -
         (status = 409, description = "The name is taken by another one, there are too many, or no key can be stored."),
     )
 )]
-pub async fn create(
-    Shared(state): Shared<State>,
-    Body(body): Body<RegistryBody>,
-) -> Result<(StatusCode, Json<v1::Registry>), Problem> {
+pub async fn create(call: Call, Body(body): Body<RegistryBody>) -> Result<(StatusCode, Json<v1::Registry>), Problem> {
     let request = registry_body::create(body).map_err(Problem::in_body)?;
-    Ok((StatusCode::CREATED, answer(state.registries.create(request).await)?))
+    Ok((StatusCode::CREATED, Json(call.create_registry(request).await.map_err(|why| body_problem(why, &[]))?)))
 }
 
 /// Changes settings of a registry; those that are not given stay as they are.
@@ -113,11 +78,11 @@ pub async fn create(
     )
 )]
 pub async fn patch(
-    Shared(state): Shared<State>,
+    call: Call,
     NamePath(named): NamePath,
     Body(body): Body<RegistryBody>,
 ) -> Result<Json<v1::Registry>, Problem> {
-    update(&state, named, body, false).await
+    update(&call, named, body, false).await
 }
 
 /// Replaces the settings of a registry; those that are not given become the usual ones.
@@ -135,42 +100,19 @@ pub async fn patch(
     )
 )]
 pub async fn put(
-    Shared(state): Shared<State>,
+    call: Call,
     NamePath(named): NamePath,
     Body(body): Body<RegistryBody>,
 ) -> Result<Json<v1::Registry>, Problem> {
-    update(&state, named, body, true).await
+    update(&call, named, body, true).await
 }
 
 async fn update(
-    state: &State,
+    call: &Call,
     registry: String,
     body: RegistryBody,
     replace: bool,
 ) -> Result<Json<v1::Registry>, Problem> {
     let request = registry_body::update(body, registry, replace).map_err(Problem::in_body)?;
-    answer(state.registries.update(request).await)
-}
-
-/// Gives a registry up. It is still shown as `retired`, since answers of the past name it.
-#[utoipa::path(
-    delete,
-    path = "/api/v1/dnc/registries/{id}",
-    operation_id = "retire_registry",
-    tag = "registry",
-    params(RegistryPath),
-    responses(
-        (status = 200, description = "The registry as it is now.", body = v1::Registry),
-        (status = 404, description = "There is no such registry."),
-        (status = 409, description = "It holds suppressions, or is needed."),
-    )
-)]
-pub async fn retire(Shared(state): Shared<State>, NamePath(named): NamePath) -> Result<Json<v1::Registry>, Problem> {
-    answer(state.registries.retire(&named).await)
-}
-
-#[allow(clippy::result_large_err)] // What REST answers with; it is made once for a request.
-fn answer(done: Result<Found, Error>) -> Result<Json<v1::Registry>, Problem> {
-    let found = done.map_err(Problem::in_body)?;
-    Ok(Json(catalog::registry(&found.known.catalog, found.registry(), Detail::Whole)))
+    call.update_registry(request).await.map(Json).map_err(|why| body_problem(why, &[]))
 }

@@ -1,10 +1,8 @@
-//! Reports over REST, with the names of `dnc.v1`'s messages; and what operators ask of the nodes' memory.
+//! The compliance report, as JSON or HTML.
 
 use axum::Json;
-use axum::extract::State as Shared;
 use axum::http::header::CONTENT_SECURITY_POLICY;
 use axum::response::{Html, IntoResponse, Response};
-use dnc_admin::report::ReportScope;
 use dnc_proto::v1;
 use dnc_read::failure::Invalid;
 use serde::Deserialize;
@@ -13,9 +11,9 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::openapi::TenantHeader;
-use super::problem::Problem;
-use super::read::{Body, Params, Tenant};
-use crate::api;
+use super::problem::{Problem, parameter_problem};
+use super::read::{Params, Tenant};
+use crate::api::operations::Call;
 use crate::api::state::State;
 
 /// Parameters of a compliance report.
@@ -44,21 +42,6 @@ pub struct ComplianceParams {
     format: String,
 }
 
-/// Parameters of the statistics.
-#[derive(Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
-#[serde(deny_unknown_fields)]
-pub struct StatsParams {
-    /// All tenants together, which only the tenant `default` may ask for.
-    #[serde(default)]
-    all_tenants: bool,
-}
-
-/// The routes.
-pub fn routes() -> OpenApiRouter<State> {
-    OpenApiRouter::new().routes(routes!(stats)).routes(routes!(filters)).routes(routes!(warm))
-}
-
 /// The routes of what takes long.
 pub fn long_routes() -> OpenApiRouter<State> {
     OpenApiRouter::new().routes(routes!(compliance))
@@ -77,7 +60,7 @@ pub fn long_routes() -> OpenApiRouter<State> {
     )
 )]
 pub async fn compliance(
-    Shared(state): Shared<State>,
+    call: Call,
     Tenant(tenant): Tenant,
     Params(params): Params<ComplianceParams>,
 ) -> Result<Response, Problem> {
@@ -86,59 +69,10 @@ pub async fn compliance(
         return Err(Problem::field("format", &Invalid::new("format", "must be json or html")));
     }
     let asked = v1::ComplianceRequest { start_date, end_date, all_tenants, audit_time_s };
-    let report = api::compliance::report(&state, tenant, &asked).await.map_err(Problem::in_parameters)?;
+    let report = call.get_compliance(tenant, asked).await.map_err(parameter_problem)?;
     if format != "html" {
         return Ok(Json(report).into_response());
     }
     let policy = [(CONTENT_SECURITY_POLICY, "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'")];
     Ok((policy, Html(dnc_audit::html::page(&report))).into_response())
-}
-
-/// What is held now, and what was checked today.
-#[utoipa::path(
-    get,
-    path = "/api/v1/dnc/stats",
-    operation_id = "read_stats",
-    tag = "report",
-    params(StatsParams, TenantHeader),
-    responses(
-        (status = 200, description = "The numbers.", body = v1::Stats),
-        (status = 409, description = "All tenants were asked for, by one that may not."),
-    )
-)]
-pub async fn stats(
-    Shared(state): Shared<State>,
-    Tenant(tenant): Tenant,
-    Params(params): Params<StatsParams>,
-) -> Result<Json<v1::Stats>, Problem> {
-    let whose = ReportScope::asked(tenant, params.all_tenants).map_err(Problem::in_parameters)?;
-    state.reports.stats(whose).await.map(Json).map_err(Problem::in_parameters)
-}
-
-/// The bloom filters, by node and shard. For operators.
-#[utoipa::path(
-    get,
-    path = "/internal/dnc/bloom/stats",
-    operation_id = "read_filters",
-    tag = "report",
-    responses((status = 200, description = "What the nodes told.", body = v1::Filters))
-)]
-pub async fn filters(Shared(state): Shared<State>) -> Json<v1::Filters> {
-    Json(state.reports.filters().await)
-}
-
-/// Says what the nodes hold in memory for checks. A node that is ready has all of it there. For operators.
-#[utoipa::path(
-    post,
-    path = "/internal/dnc/cache/warm",
-    operation_id = "warm_caches",
-    tag = "report",
-    request_body = v1::WarmCacheRequest,
-    responses((status = 200, description = "What is held, by node.", body = v1::WarmCacheReport))
-)]
-pub async fn warm(
-    Shared(state): Shared<State>,
-    Body(asked): Body<v1::WarmCacheRequest>,
-) -> Result<Json<v1::WarmCacheReport>, Problem> {
-    state.reports.warm(asked.shards).await.map(Json).map_err(Problem::in_body)
 }

@@ -1,4 +1,4 @@
-//! Opt-outs over REST, found and carried around: search, export, import.
+//! Export and import of opt-outs.
 
 use axum::Json;
 use axum::body::Body as HttpBody;
@@ -6,7 +6,7 @@ use axum::extract::State as Shared;
 use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
 use dnc_optouts::suppress::{Error, Format, MAX_PIECE};
-use dnc_proto::v1::{ImportSuppressionsResponse, SearchSuppressionsRequest, SearchSuppressionsResponse};
+use dnc_proto::v1::ImportSuppressionsResponse;
 use dnc_read::failure::Invalid;
 use futures::StreamExt;
 use serde::Deserialize;
@@ -14,60 +14,10 @@ use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::openapi::{NameText, PhoneText, TenantHeader};
+use super::openapi::{NameText, TenantHeader};
 use super::problem::Problem;
 use super::read::{Params, Tenant, essence};
 use crate::api::state::State;
-
-/// Parameters of a search.
-#[derive(Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
-#[serde(deny_unknown_fields)]
-pub struct SearchParams {
-    /// Entries of this number. Of this and the four below, and `removed`, one at most.
-    #[serde(default)]
-    #[param(value_type = PhoneText)]
-    number: String,
-    /// Entries of numbers that begin so.
-    #[serde(default)]
-    #[param(pattern = r"^(([2-9][0-9]{2,9}|1[0-9]{2,10})|\+(1[0-9]{2,10}|[2-9][0-9]{2,14}))$")]
-    prefix: String,
-    /// Entries with this very reason.
-    #[serde(default)]
-    #[param(max_length = 1024)]
-    reason: String,
-    /// Entries that this person entered.
-    #[serde(default)]
-    #[param(max_length = 128)]
-    added_by: String,
-    /// Entries last verified before this time.
-    #[serde(default)]
-    #[param(format = DateTime)]
-    not_verified_since: String,
-    /// Entries that were removed.
-    #[serde(default)]
-    removed: bool,
-    /// Added, or removed, at this time or later; alone, or with `reason`, `added_by` or `removed`.
-    #[serde(default)]
-    #[param(format = DateTime)]
-    from: String,
-    /// Added, or removed, at this time or earlier; as `from`.
-    #[serde(default)]
-    #[param(format = DateTime)]
-    until: String,
-    /// Only entries of this live registry.
-    #[serde(default)]
-    #[param(value_type = NameText)]
-    registry: String,
-    /// Entries in a page; without it, 100.
-    #[serde(default)]
-    #[param(minimum = 1, maximum = 1000, nullable = false)]
-    limit: Option<u32>,
-    /// What the page before ended with: where to go on in the same search.
-    #[serde(default)]
-    #[param(format = "cursor")]
-    cursor: String,
-}
 
 /// Parameters of an export.
 #[derive(Deserialize, IntoParams)]
@@ -98,42 +48,6 @@ pub struct ImportParams {
 /// The routes of what takes long.
 pub fn long_routes() -> OpenApiRouter<State> {
     OpenApiRouter::new().routes(routes!(export)).routes(routes!(import))
-}
-
-/// Finds entries by what they say, a page at a time.
-#[utoipa::path(
-    get,
-    path = "/api/v1/dnc/suppression",
-    operation_id = "search_suppressions",
-    tag = "suppression",
-    params(SearchParams, TenantHeader),
-    responses(
-        (status = 200, description = "A page of them.", body = SearchSuppressionsResponse),
-        (status = 409, description = "The registry is loaded from lists: it has no entries."),
-    )
-)]
-pub async fn search(
-    Shared(state): Shared<State>,
-    Tenant(tenant): Tenant,
-    Params(params): Params<SearchParams>,
-) -> Result<Json<SearchSuppressionsResponse>, Problem> {
-    if params.limit == Some(0) {
-        return Err(Problem::field("limit", &Invalid::new("limit", "must be 1 to 1000")));
-    }
-    let question = SearchSuppressionsRequest {
-        number: params.number,
-        prefix: params.prefix,
-        reason: params.reason,
-        added_by: params.added_by,
-        from: params.from,
-        until: params.until,
-        not_verified_since: params.not_verified_since,
-        removed: params.removed,
-        registry: params.registry,
-        limit: params.limit.unwrap_or(0),
-        cursor: params.cursor,
-    };
-    Ok(Json(state.suppressions.search(tenant, &question).await.map_err(Problem::in_parameters)?))
 }
 
 /// All entries of the tenant that stand, in the order of their numbers.

@@ -1,7 +1,6 @@
-//! Syncs and look-ups over REST.
+//! The routes that start syncs. Their status depends on whether the syncs have finished.
 
 use axum::Json;
-use axum::extract::State as Shared;
 use axum::http::StatusCode;
 use dnc_proto::v1;
 use dnc_read::failure::Invalid;
@@ -10,11 +9,11 @@ use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::openapi::{RegistryPath, TenantHeader};
-use super::problem::Problem;
-use super::read::{Body, NamePath, Params, Tenant};
+use super::openapi::RegistryPath;
+use super::problem::{Problem, parameter_problem};
+use super::read::{NamePath, Params};
+use crate::api::operations::Call;
 use crate::api::state::State;
-use crate::api::syncs;
 
 /// The longest that a start waits for an end, seconds; as long as [`dnc_lists::sync`] does.
 const MAX_WAIT: u16 = 10;
@@ -30,25 +29,9 @@ pub struct StartParams {
     wait: u16,
 }
 
-/// Parameters of a history.
-#[derive(Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
-#[serde(deny_unknown_fields)]
-pub struct HistoryParams {
-    /// The newest so many; without it, or with 0, all that are remembered.
-    #[serde(default)]
-    #[param(maximum = 4_294_967_295_u64)]
-    limit: u32,
-}
-
 /// The routes.
 pub fn routes() -> OpenApiRouter<State> {
-    OpenApiRouter::new()
-        .routes(routes!(start))
-        .routes(routes!(history))
-        .routes(routes!(lookup))
-        .routes(routes!(federal))
-        .routes(routes!(self::state))
+    OpenApiRouter::new().routes(routes!(start)).routes(routes!(federal)).routes(routes!(state))
 }
 
 /// Starts a sync of a registry: its lists are fetched and loaded.
@@ -66,12 +49,12 @@ pub fn routes() -> OpenApiRouter<State> {
     )
 )]
 pub async fn start(
-    Shared(state): Shared<State>,
+    call: Call,
     NamePath(registry): NamePath,
     Params(params): Params<StartParams>,
 ) -> Result<(StatusCode, Json<Option<v1::StartedSync>>), Problem> {
     let asked = v1::StartSyncRequest { registry, ..waiting(&params)? };
-    let answer = syncs::start(&state, asked).await.map_err(Problem::in_parameters)?;
+    let answer = call.start_sync(asked).await.map_err(parameter_problem)?;
     Ok((status(&answer), Json(answer.started.into_iter().next())))
 }
 
@@ -89,10 +72,10 @@ pub async fn start(
     )
 )]
 pub async fn federal(
-    Shared(state): Shared<State>,
+    call: Call,
     Params(params): Params<StartParams>,
 ) -> Result<(StatusCode, Json<v1::StartSyncResponse>), Problem> {
-    all(&state, v1::StartSyncRequest { r#type: "federal".into(), ..waiting(&params)? }).await
+    all(&call, v1::StartSyncRequest { r#type: "federal".into(), ..waiting(&params)? }).await
 }
 
 /// Starts a sync of all registries of a state that have a source.
@@ -112,61 +95,15 @@ pub async fn federal(
     )
 )]
 pub async fn state(
-    Shared(state): Shared<State>,
+    call: Call,
     NamePath(jurisdiction): NamePath,
     Params(params): Params<StartParams>,
 ) -> Result<(StatusCode, Json<v1::StartSyncResponse>), Problem> {
-    all(&state, v1::StartSyncRequest { r#type: "state".into(), jurisdiction, ..waiting(&params)? }).await
+    all(&call, v1::StartSyncRequest { r#type: "state".into(), jurisdiction, ..waiting(&params)? }).await
 }
 
-/// What runs, what is due, and what came of the last syncs of a registry.
-#[utoipa::path(
-    get,
-    path = "/api/v1/dnc/registries/{id}/syncs",
-    operation_id = "list_syncs",
-    tag = "import",
-    params(RegistryPath, HistoryParams),
-    responses(
-        (status = 200, description = "All of it, newest first.", body = v1::ListSyncsResponse),
-        (status = 404, description = "There is no such registry."),
-    )
-)]
-pub async fn history(
-    Shared(state): Shared<State>,
-    NamePath(registry): NamePath,
-    Params(params): Params<HistoryParams>,
-) -> Result<Json<v1::ListSyncsResponse>, Problem> {
-    let asked = v1::ListSyncsRequest { registry, limit: params.limit };
-    syncs::list(&state, asked).await.map(Json).map_err(Problem::in_parameters)
-}
-
-/// Asks the place where a registry's lists come from for one number, and compares.
-///
-/// It changes nothing and is no check: it says whether the list here and its origin agree.
-#[utoipa::path(
-    post,
-    path = "/api/v1/dnc/registries/{id}/lookup",
-    operation_id = "look_up_number",
-    tag = "import",
-    params(RegistryPath, TenantHeader),
-    request_body = v1::LookupRequest,
-    responses(
-        (status = 200, description = "What both say.", body = v1::LookupResponse),
-        (status = 409, description = "The registry has no place to look a number up at, or its key does not open."),
-    )
-)]
-pub async fn lookup(
-    Shared(state): Shared<State>,
-    Tenant(tenant): Tenant,
-    NamePath(registry): NamePath,
-    Body(asked): Body<v1::LookupRequest>,
-) -> Result<Json<v1::LookupResponse>, Problem> {
-    let asked = v1::LookupRequest { registry, ..asked };
-    syncs::lookup(&state, tenant, asked).await.map(Json).map_err(Problem::in_body)
-}
-
-async fn all(state: &State, asked: v1::StartSyncRequest) -> Result<(StatusCode, Json<v1::StartSyncResponse>), Problem> {
-    let answer = syncs::start(state, asked).await.map_err(Problem::in_parameters)?;
+async fn all(call: &Call, asked: v1::StartSyncRequest) -> Result<(StatusCode, Json<v1::StartSyncResponse>), Problem> {
+    let answer = call.start_sync(asked).await.map_err(parameter_problem)?;
     Ok((status(&answer), Json(answer)))
 }
 

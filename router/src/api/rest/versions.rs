@@ -1,11 +1,11 @@
-//! Versions of registries over REST.
+//! Activation and rollback. Unlike the RPCs, these routes also accept a registry's number.
 
 use axum::Json;
+use axum::extract::Path;
 use axum::extract::rejection::PathRejection;
-use axum::extract::{Path, State as Shared};
-use dnc_core::ids::{RegistryId, VersionId};
+use dnc_core::ids::RegistryId;
 use dnc_core::registry::Registry;
-use dnc_lists::import::{Activated, Error};
+use dnc_lists::import::Error;
 use dnc_proto::v1;
 use serde::Deserialize;
 use utoipa::IntoParams;
@@ -13,9 +13,9 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::openapi::RegistryPath;
-use super::problem::Problem;
+use super::problem::{Problem, parameter_problem};
 use super::read::Params;
-use crate::api::catalog;
+use crate::api::operations::Call;
 use crate::api::state::State;
 
 /// The routes.
@@ -62,14 +62,13 @@ pub struct RollBackParams {
     )
 )]
 pub async fn activate(
-    Shared(state): Shared<State>,
+    call: Call,
     path: Result<Path<(String, u64)>, PathRejection>,
     Params(params): Params<ActivateParams>,
 ) -> Result<Json<v1::ActivateVersionResponse>, Problem> {
     let Path((id, version)) = path.map_err(|_| bad_path())?;
-    let registry = named(&state, &id)?;
-    let done = state.imports.activate(&registry.name, VersionId(version), params.force).await;
-    answer(&state, done)
+    let request = v1::ActivateVersionRequest { registry: named(&call, &id)?.name, version, force: params.force };
+    call.activate_version(request).await.map(Json).map_err(parameter_problem)
 }
 
 /// Makes the version of a registry active that was so before.
@@ -86,20 +85,13 @@ pub async fn activate(
     )
 )]
 pub async fn roll_back(
-    Shared(state): Shared<State>,
+    call: Call,
     path: Result<Path<String>, PathRejection>,
     Params(params): Params<RollBackParams>,
 ) -> Result<Json<v1::ActivateVersionResponse>, Problem> {
     let Path(id) = path.map_err(|_| bad_path())?;
-    let registry = named(&state, &id)?;
-    let from = (params.from > 0).then_some(VersionId(params.from));
-    answer(&state, state.imports.roll_back(&registry.name, from).await)
-}
-
-#[allow(clippy::result_large_err)] // What REST answers with; it is made once for a request.
-fn answer(state: &State, done: Result<Activated, Error>) -> Result<Json<v1::ActivateVersionResponse>, Problem> {
-    let done = done.map_err(Problem::of_import)?;
-    Ok(Json(catalog::activated(&state.cluster.known().catalog, done)))
+    let request = v1::RollbackRegistryRequest { registry: named(&call, &id)?.name, from: params.from };
+    call.rollback_registry(request).await.map(Json).map_err(parameter_problem)
 }
 
 /// A registry by its number or its name. A name that is a number goes before the number.

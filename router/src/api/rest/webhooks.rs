@@ -1,6 +1,5 @@
-//! Webhooks over REST, and the door of those that come in.
+//! Inbound webhooks.
 
-use axum::Json;
 use axum::body::Bytes;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State as Shared};
@@ -9,93 +8,16 @@ use axum::response::{IntoResponse, Response};
 use dnc_core::webhook::Provider;
 use dnc_events::Error;
 use dnc_events::webhooks::Request;
-use dnc_proto::v1;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::openapi::{NameText, TenantHeader};
+use super::openapi::NameText;
 use super::problem::Problem;
-use super::read::{Body, NamePath, Tenant};
 use crate::api::state::State;
 
 /// The routes.
 pub fn routes() -> OpenApiRouter<State> {
-    OpenApiRouter::new().routes(routes!(list, create)).routes(routes!(update, delete)).routes(routes!(receive))
-}
-
-/// The tenant's webhooks, and how each stands.
-#[utoipa::path(
-    get,
-    path = "/api/v1/dnc/webhooks",
-    operation_id = "list_webhooks",
-    tag = "event",
-    params(TenantHeader),
-    responses((status = 200, description = "All of them.", body = v1::ListWebhooksResponse))
-)]
-async fn list(Shared(state): Shared<State>, Tenant(tenant): Tenant) -> Result<Json<v1::ListWebhooksResponse>, Problem> {
-    state.webhooks.list(tenant).await.map(Json).map_err(Problem::in_parameters)
-}
-
-/// Makes a webhook.
-///
-/// With a `provider` it takes text messages in, and else it sends events to `url`. A secret that is made is shown this once.
-#[utoipa::path(
-    post,
-    path = "/api/v1/dnc/webhooks",
-    operation_id = "create_webhook",
-    tag = "event",
-    params(TenantHeader),
-    request_body = v1::CreateWebhookRequest,
-    responses(
-        (status = 201, description = "It is made.", body = v1::CreatedWebhook),
-        (status = 409, description = "The name is taken, there are too many, or the router has no key to encrypt the secret with."),
-    )
-)]
-async fn create(
-    Shared(state): Shared<State>,
-    Tenant(tenant): Tenant,
-    Body(asked): Body<v1::CreateWebhookRequest>,
-) -> Result<(StatusCode, Json<v1::CreatedWebhook>), Problem> {
-    Ok((StatusCode::CREATED, Json(state.webhooks.create(tenant, asked).await.map_err(Problem::in_body)?)))
-}
-
-/// Pauses or resumes a webhook, or changes its URL or its secret.
-#[utoipa::path(
-    patch,
-    path = "/api/v1/dnc/webhooks/{name}",
-    operation_id = "update_webhook",
-    tag = "event",
-    params(("name" = NameText, Path, description = "The webhook."), TenantHeader),
-    request_body = v1::UpdateWebhookRequest,
-    responses(
-        (status = 200, description = "How it is now.", body = v1::CreatedWebhook),
-        (status = 409, description = "Somebody else has changed it meanwhile."),
-    )
-)]
-async fn update(
-    Shared(state): Shared<State>,
-    Tenant(tenant): Tenant,
-    NamePath(name): NamePath,
-    Body(asked): Body<v1::UpdateWebhookRequest>,
-) -> Result<Json<v1::CreatedWebhook>, Problem> {
-    state.webhooks.update(tenant, v1::UpdateWebhookRequest { name, ..asked }).await.map(Json).map_err(Problem::in_body)
-}
-
-/// Deletes a webhook.
-#[utoipa::path(
-    delete,
-    path = "/api/v1/dnc/webhooks/{name}",
-    operation_id = "delete_webhook",
-    tag = "event",
-    params(("name" = NameText, Path, description = "The webhook."), TenantHeader),
-    responses((status = 204, description = "It is gone."))
-)]
-async fn delete(
-    Shared(state): Shared<State>,
-    Tenant(tenant): Tenant,
-    NamePath(name): NamePath,
-) -> Result<StatusCode, Problem> {
-    state.webhooks.delete(tenant, name).await.map(|_| StatusCode::NO_CONTENT).map_err(Problem::in_parameters)
+    OpenApiRouter::new().routes(routes!(receive))
 }
 
 /// Takes text messages from Twilio, Telnyx or Bandwidth; a STOP becomes an opt-out.

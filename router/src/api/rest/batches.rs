@@ -1,10 +1,12 @@
-//! Opt-outs over REST, many in one request.
+//! Bulk writes of opt-outs and exemptions, with their REST responses.
 
 use axum::Json;
 use axum::extract::{DefaultBodyLimit, State as Shared};
 use axum::http::StatusCode;
 use dnc_optouts::suppress::{BulkAnswer, BulkItem, Error, Outcome};
-use dnc_proto::v1::{BulkAddSuppressionsRequest, BulkRemoveSuppressionsRequest};
+use dnc_proto::v1::{
+    BulkAddSuppressionsRequest, BulkGrantExemptionsRequest, BulkRemoveSuppressionsRequest, BulkRevokeExemptionsRequest,
+};
 use dnc_read::failure::Invalid;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -14,7 +16,6 @@ use utoipa_axum::routes;
 use super::openapi::{KeyHeader, TenantHeader};
 use super::problem::Problem;
 use super::read::{LargeBody, MAX_LARGE_BODY, Tenant};
-use super::suppression::is_zero;
 use super::write_id::WriteId;
 use crate::api::state::State;
 
@@ -55,10 +56,10 @@ struct ItemShown {
     removed: Option<u64>,
     /// Entries that stand because they are newer than the request; in a bulk of exemptions, 1 if an opt-out, a revocation
     /// or another exemption is newer than what it rests on.
-    #[serde(skip_serializing_if = "is_zero")]
+    #[serde(skip_serializing_if = "dnc_proto::json::is_nothing")]
     kept: u64,
     /// Exemptions of the number that its entry ended.
-    #[serde(skip_serializing_if = "is_zero")]
+    #[serde(skip_serializing_if = "dnc_proto::json::is_nothing")]
     exemptions_ended: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<String>,
@@ -66,7 +67,7 @@ struct ItemShown {
 
 /// What a bulk was about.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Of {
+enum Of {
     Additions,
     Removals,
     Exemptions,
@@ -74,7 +75,12 @@ pub(super) enum Of {
 
 /// The routes.
 pub fn routes() -> OpenApiRouter<State> {
-    OpenApiRouter::new().routes(routes!(add)).routes(routes!(remove)).layer(DefaultBodyLimit::max(MAX_LARGE_BODY))
+    OpenApiRouter::new()
+        .routes(routes!(add))
+        .routes(routes!(remove))
+        .routes(routes!(grant))
+        .routes(routes!(revoke))
+        .layer(DefaultBodyLimit::max(MAX_LARGE_BODY))
 }
 
 /// Lists many numbers.
@@ -123,8 +129,57 @@ pub async fn remove(
     shown(state.suppressions.remove_bulk(tenant, body), Of::Removals).await
 }
 
+/// Exempts many numbers, as a file says it that comes again and again.
+///
+/// What stands already is granted once, and of one source and ground the latest day counts. Nothing is granted if an item is
+/// malformed.
+#[utoipa::path(
+    post,
+    path = "/api/v1/dnc/exemptions/bulk",
+    operation_id = "grant_exemptions",
+    tag = "exemption",
+    params(TenantHeader, KeyHeader),
+    request_body = BulkGrantExemptionsRequest,
+    responses(
+        (status = 200, description = "All of them are acknowledged.", body = BulkShown),
+        (status = 207, description = "Each result says what became of its item.", body = BulkShown),
+    )
+)]
+pub async fn grant(
+    Shared(state): Shared<State>,
+    Tenant(tenant): Tenant,
+    id: WriteId,
+    LargeBody(mut body): LargeBody<BulkGrantExemptionsRequest>,
+) -> Result<(StatusCode, Json<BulkShown>), Problem> {
+    body.request_id = id.named(&body.request_id).map_err(Problem::in_body)?;
+    shown(state.exemptions.grant_bulk(tenant, body), Of::Exemptions).await
+}
+
+/// Ends many exemptions.
+#[utoipa::path(
+    post,
+    path = "/api/v1/dnc/exemptions/bulk-revoke",
+    operation_id = "revoke_exemptions",
+    tag = "exemption",
+    params(TenantHeader, KeyHeader),
+    request_body = BulkRevokeExemptionsRequest,
+    responses(
+        (status = 200, description = "None of them stands any more.", body = BulkShown),
+        (status = 207, description = "Each result says what became of its item.", body = BulkShown),
+    )
+)]
+pub async fn revoke(
+    Shared(state): Shared<State>,
+    Tenant(tenant): Tenant,
+    id: WriteId,
+    LargeBody(mut body): LargeBody<BulkRevokeExemptionsRequest>,
+) -> Result<(StatusCode, Json<BulkShown>), Problem> {
+    body.request_id = id.named(&body.request_id).map_err(Problem::in_body)?;
+    shown(state.exemptions.revoke_bulk(tenant, body), Of::Exemptions).await
+}
+
 /// What became of a bulk, or why it was not done, with its malformed items.
-pub(super) async fn shown(
+async fn shown(
     done: impl Future<Output = Result<BulkAnswer, Error>>,
     of: Of,
 ) -> Result<(StatusCode, Json<BulkShown>), Problem> {

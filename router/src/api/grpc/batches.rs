@@ -1,0 +1,106 @@
+//! Bulk writes of opt-outs and exemptions, with their gRPC responses.
+
+use dnc_core::ids::TenantId;
+use dnc_optouts::suppress::{self, BulkAnswer, BulkItem, Outcome, Suppressions};
+use dnc_proto::v1;
+use dnc_read::failure::Invalid;
+
+use crate::api::operations::{Call, Error, Result};
+use crate::caller::time_for;
+
+impl Call {
+    pub async fn bulk_add_suppressions(
+        &self,
+        tenant: TenantId,
+        request: v1::BulkAddSuppressionsRequest,
+    ) -> Result<v1::BulkSuppressionsResponse> {
+        let done = self.in_time().add_bulk(tenant, request).await;
+        Ok(suppressions(done.map_err(|why| refused("items", why))?))
+    }
+
+    pub async fn bulk_remove_suppressions(
+        &self,
+        tenant: TenantId,
+        request: v1::BulkRemoveSuppressionsRequest,
+    ) -> Result<v1::BulkSuppressionsResponse> {
+        let done = self.in_time().remove_bulk(tenant, request).await;
+        Ok(suppressions(done.map_err(|why| refused("phone_numbers", why))?))
+    }
+
+    pub async fn bulk_grant_exemptions(
+        &self,
+        tenant: TenantId,
+        request: v1::BulkGrantExemptionsRequest,
+    ) -> Result<v1::BulkExemptionsResponse> {
+        let done = self.exemptions.grant_bulk(tenant, request).await;
+        Ok(exemptions(done.map_err(|why| refused("items", why))?))
+    }
+
+    pub async fn bulk_revoke_exemptions(
+        &self,
+        tenant: TenantId,
+        request: v1::BulkRevokeExemptionsRequest,
+    ) -> Result<v1::BulkExemptionsResponse> {
+        let done = self.exemptions.revoke_bulk(tenant, request).await;
+        Ok(exemptions(done.map_err(|why| refused("items", why))?))
+    }
+
+    /// Stops writing before the client's timeout, so that the client learns the outcome of each item.
+    fn in_time(&self) -> Suppressions {
+        self.suppressions.within(time_for(self.timeout, self.options.write_deadline()))
+    }
+}
+
+/// The error of a bulk write, with the positions of its malformed items.
+fn refused(field: &'static str, why: suppress::Error) -> Error {
+    let suppress::Error::Malformed(faults) = &why else { return why.into() };
+    // The message of a status has a length limit.
+    let faults: Vec<String> =
+        faults.iter().take(100).map(|fault| format!("{field}[{}].{}", fault.position, fault.why)).collect();
+    Invalid::new(field, format!("{why}: {}", faults.join("; "))).into()
+}
+
+fn exemptions(answer: BulkAnswer) -> v1::BulkExemptionsResponse {
+    let result = |item: BulkItem| {
+        let (outcome, error) = outcome(item.outcome);
+        v1::ExemptionResult {
+            outcome: outcome.into(),
+            exemption_id: item.id.map_or_else(String::new, |id| id.to_string()),
+            phone_number: item.number.map_or_else(String::new, |number| number.to_string()),
+            error,
+            kept: item.kept,
+        }
+    };
+    let request_id = answer.request.to_string();
+    v1::BulkExemptionsResponse { request_id, results: answer.items.into_iter().map(result).collect() }
+}
+
+fn suppressions(answer: BulkAnswer) -> v1::BulkSuppressionsResponse {
+    v1::BulkSuppressionsResponse {
+        request_id: answer.request.to_string(),
+        results: answer.items.into_iter().map(result).collect(),
+    }
+}
+
+fn result(item: BulkItem) -> v1::SuppressionResult {
+    let (outcome, error) = outcome(item.outcome);
+    v1::SuppressionResult {
+        outcome: outcome.into(),
+        suppression_id: item.id.map_or_else(String::new, |id| id.to_string()),
+        phone_number: item.number.map_or_else(String::new, |number| number.to_string()),
+        error,
+        removed: item.removed,
+        kept: item.kept,
+        exemptions_ended: item.exemptions_ended,
+    }
+}
+
+/// An item's outcome and error message.
+fn outcome(outcome: Outcome) -> (v1::WriteOutcome, String) {
+    match outcome {
+        Outcome::Acknowledged => (v1::WriteOutcome::Acknowledged, String::new()),
+        Outcome::Refused(why) => (v1::WriteOutcome::Refused, why),
+        Outcome::NotDone(why) => (v1::WriteOutcome::NotDone, why),
+        Outcome::Unknown => (v1::WriteOutcome::Unknown, "not confirmed in time: it may have been done".into()),
+    }
+}

@@ -1,0 +1,91 @@
+//! Cluster administration and backups.
+
+use dnc_proto::v1;
+
+use super::{Call, Result};
+
+impl Call {
+    pub async fn get_cluster_status(&self, _: v1::GetClusterStatusRequest) -> Result<v1::ClusterStatus> {
+        Ok(self.operators.status().await)
+    }
+
+    pub async fn list_nodes(&self, _: v1::ListNodesRequest) -> Result<v1::ClusterNodes> {
+        Ok(self.operators.nodes().await)
+    }
+
+    pub async fn list_shards(&self, _: v1::ListShardsRequest) -> Result<v1::ClusterShards> {
+        Ok(self.operators.shards().await)
+    }
+
+    pub async fn preview_plan(&self, request: v1::PreviewPlanRequest) -> Result<v1::PlanPreview> {
+        Ok(self.operators.preview(request).await?)
+    }
+
+    pub async fn apply_plan(&self, request: v1::ApplyPlanRequest) -> Result<v1::PlanStarted> {
+        Ok(self.operators.apply(request).await?)
+    }
+
+    pub async fn drain_node(&self, request: v1::DrainNodeRequest) -> Result<v1::PlanStarted> {
+        Ok(self.operators.drain(request).await?)
+    }
+
+    pub async fn recommission_node(&self, request: v1::RecommissionNodeRequest) -> Result<v1::ClusterNode> {
+        Ok(self.operators.recommission(request).await?)
+    }
+
+    pub async fn replace_node(&self, request: v1::ReplaceNodeRequest) -> Result<v1::PlanStarted> {
+        Ok(self.operators.replace(request).await?)
+    }
+
+    pub async fn retire_node(&self, request: v1::RetireNodeRequest) -> Result<v1::NodeRetired> {
+        Ok(self.operators.retire(request).await?)
+    }
+
+    pub async fn replace_voter(&self, request: v1::ReplaceVoterRequest) -> Result<v1::VoterReplaced> {
+        Ok(self.operators.replace_voter(request).await?)
+    }
+
+    pub async fn add_voter(&self, request: v1::AddVoterRequest) -> Result<v1::VoterAdded> {
+        Ok(self.operators.add_voter(request).await?)
+    }
+
+    pub async fn remove_voter(&self, request: v1::RemoveVoterRequest) -> Result<v1::VoterRemoved> {
+        Ok(self.operators.remove_voter(request).await?)
+    }
+
+    pub async fn cancel_plan(&self, request: v1::CancelPlanRequest) -> Result<v1::PlanProgress> {
+        Ok(self.operators.cancel(request).await?)
+    }
+
+    pub async fn get_plan_history(&self, _: v1::GetPlanHistoryRequest) -> Result<v1::PlanHistory> {
+        Ok(self.operators.history().await)
+    }
+
+    pub async fn preview_recovery(&self, _: v1::PreviewRecoveryRequest) -> Result<v1::RecoveryPreview> {
+        Ok(self.operators.preview_recovery().await?)
+    }
+
+    pub async fn recover_shards(&self, request: v1::RecoverShardsRequest) -> Result<v1::Recovery> {
+        Ok(self.operators.recover(request).await?)
+    }
+
+    pub async fn explain(&self, request: v1::ExplainRequest) -> Result<v1::Explanation> {
+        Ok(self.operators.explain(request).await?)
+    }
+
+    pub async fn get_upgrade(&self, _: v1::GetUpgradeRequest) -> Result<v1::ClusterUpgrade> {
+        Ok(self.operators.upgrade().await)
+    }
+
+    pub async fn hold_level(&self, request: v1::HoldLevelRequest) -> Result<v1::ClusterUpgrade> {
+        Ok(self.operators.hold_level(request).await?)
+    }
+
+    pub async fn list_backups(&self, request: v1::ListBackupsRequest) -> Result<v1::BackupList> {
+        Ok(self.backups.list(&request.place).await?)
+    }
+
+    pub async fn confirm_restore(&self, _: v1::ConfirmRestoreRequest) -> Result<v1::RestoreConfirmed> {
+        Ok(self.backups.confirm().await?)
+    }
+}

@@ -1,0 +1,128 @@
+//! The one implementation of each unary operation: a method of [`Call`] with the name of its RPC.
+//!
+//! The generated gRPC services and REST handlers call these methods, so an RPC without one does not compile. A method takes the
+//! tenant if the RPC is declared with one, and the request message. The services below make the decisions.
+
+mod audit;
+mod cluster;
+mod optouts;
+mod registries;
+mod reports;
+mod syncs;
+mod tenants;
+
+use std::ops::Deref;
+use std::time::Duration;
+
+use dnc_core::access::Principal;
+use dnc_lists::import;
+use dnc_proto::v1;
+use dnc_read::failure::{Failure, Invalid, Kind};
+
+use super::state::State;
+use crate::authentication::Session;
+
+/// The result of an operation.
+pub type Result<T> = std::result::Result<T, Error>;
+
+/// One request to an operation. It dereferences to the services.
+pub struct Call {
+    /// The services.
+    pub state: State,
+    /// The client's key, if it sent a valid one.
+    pub session: Option<Session>,
+    /// How long the client waits, if it said so.
+    pub timeout: Option<Duration>,
+}
+
+/// The error of an operation. The error types of the services convert to it.
+pub struct Error(pub Box<Details>);
+
+/// What gRPC and REST report about a failure.
+#[derive(Debug, thiserror::Error)]
+#[error("{message}")]
+pub struct Details {
+    kind: Kind,
+    message: String,
+    retry_after: Option<Duration>,
+    invalid: Option<Invalid>,
+    /// The bad lines or failed safety checks of an import or activation.
+    pub import: Option<v1::ImportFailure>,
+}
+
+impl Call {
+    /// The client's identity and role.
+    pub fn principal(&self) -> Result<Principal> {
+        Ok(self.authentication.principal(self.session.as_ref())?)
+    }
+}
+
+impl Deref for Call {
+    type Target = State;
+
+    fn deref(&self) -> &State {
+        &self.state
+    }
+}
+
+impl Error {
+    /// A failed import or activation, with its details.
+    pub fn of_import(failure: import::Error) -> Self {
+        let import = failure.details();
+        Self(Box::new(Details { import, ..*Self::from(failure).0 }))
+    }
+
+    fn new(failure: &impl Failure) -> Self {
+        Self(Box::new(Details {
+            kind: failure.kind(),
+            message: failure.to_string(),
+            retry_after: failure.retry_after(),
+            invalid: failure.invalid().cloned(),
+            import: None,
+        }))
+    }
+}
+
+/// A blanket `impl<F: Failure> From<F>` would overlap with conversions between openraft's associated types in dnc-consensus.
+macro_rules! from_failures {
+    ($($failure:ty),* $(,)?) => {$(
+        impl From<$failure> for Error {
+            fn from(failure: $failure) -> Self {
+                Self::new(&failure)
+            }
+        }
+    )*};
+}
+
+from_failures!(
+    Invalid,
+    crate::authentication::Refused,
+    dnc_admin::backup::Error,
+    dnc_admin::keys::Error,
+    dnc_admin::operate::Error,
+    dnc_admin::report::Error,
+    dnc_admin::rollout::Error,
+    dnc_admin::tenants::Error,
+    dnc_audit::Error,
+    dnc_events::Error,
+    dnc_lists::import::Error,
+    dnc_lists::registries::Error,
+    dnc_lists::sync::Error,
+    dnc_optouts::exempt::Error,
+    dnc_optouts::rules::Error,
+    dnc_optouts::suppress::Error,
+);
+
+impl Failure for Details {
+    fn kind(&self) -> Kind {
+        self.kind
+    }
+
+    fn retry_after(&self) -> Option<Duration> {
+        self.retry_after
+    }
+
+    fn invalid(&self) -> Option<&Invalid> {
+        self.invalid.as_ref()
+    }
+}
