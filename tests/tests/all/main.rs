@@ -8,6 +8,7 @@ mod bad_input;
 mod bulks;
 mod clocks;
 mod coverage;
+mod crates;
 mod erase;
 mod events;
 mod guarded;

@@ -3,20 +3,29 @@
 //! It never says no for a number that has suppressions or exemptions. Numbers are put in together with their records
 //! ([`Bloom::around`]); released ones stay in and cost a look-up. It grows in the background, as a rule before one miss in
 //! 10,000 costs one after all, and while it does, both sizes take every new number.
-
-mod lines;
+//!
+//! fastbloom reads and writes its bits with relaxed ordering. That is enough: a number leaves the overlay only after its bits are
+//! set, and a check reads the overlay before the filter, so the overlay's synchronization orders the two.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use arc_swap::{ArcSwap, ArcSwapOption, Guard};
+use dnc_core::generate::mix;
 use dnc_core::number::PhoneNumber;
 use dnc_planted::Bug;
+use fastbloom::AtomicBloomFilter;
 use parking_lot::Mutex;
 
-use self::lines::Lines;
+use super::prefetch;
 
-/// Capacity of the smallest filter, in numbers: 448 bytes, so that the filters of all shards stay close to the processor.
+/// With [`HASHES`], a full filter has one false positive in 15,000 (docs/adr/0032).
+const BITS_PER_NUMBER: usize = 24;
+
+/// Fewer than the 17 that minimize false positives: at most 25% of the bits are set, so most misses end at the first probe.
+const HASHES: u32 = 7;
+
+/// Capacity of the smallest filter, in numbers: 384 bytes, so that the filters of all shards stay close to the processor.
 const MIN_CAPACITY: usize = 128;
 
 /// A bloom filter that can grow while it is used.
@@ -29,7 +38,7 @@ pub struct Bloom {
 }
 
 struct Sized {
-    filter: Lines,
+    filter: AtomicBloomFilter,
     capacity: usize,
     len: AtomicUsize,
 }
@@ -139,8 +148,8 @@ impl Bloom {
         Fill {
             numbers: numbers as u64,
             capacity: current.capacity as u64,
-            false_positives: current.filter.false_positives(numbers),
-            bytes: current.filter.bytes() as u64,
+            false_positives: current.filter.expected_false_pos(numbers),
+            bytes: current.filter.num_bits() as u64 / 8,
         }
     }
 }
@@ -154,16 +163,16 @@ impl Current {
         self.0.len.load(Ordering::Relaxed) == 0
     }
 
-    /// Has what is known of a number brought from memory, without waiting for it.
+    /// Prefetches the word that a lookup of this number reads first.
     #[inline]
     pub fn fetch(&self, number: PhoneNumber) {
-        self.0.filter.fetch(number);
+        prefetch::to_l2(self.0.filter.as_slice(), self.0.first_word(number));
     }
 
     /// Whether the number may have entries; if not, it had none at that moment.
     #[inline]
     pub fn may_contain(&self, number: PhoneNumber) -> bool {
-        self.0.filter.contains(number)
+        self.0.filter.contains_hash(hash(number))
     }
 }
 
@@ -181,14 +190,29 @@ impl Growth {
 impl Sized {
     fn new(expected: usize) -> Sized {
         let capacity = expected.saturating_mul(2).max(MIN_CAPACITY);
-        Sized { filter: Lines::new(capacity), capacity, len: AtomicUsize::new(0) }
+        let filter = AtomicBloomFilter::with_num_bits(capacity * BITS_PER_NUMBER).hashes(HASHES);
+        Sized { filter, capacity, len: AtomicUsize::new(0) }
     }
 
     fn insert(&self, number: PhoneNumber) {
-        if !self.filter.insert(number) {
+        let hash = hash(number);
+        // Every number is inserted twice, and a lookup is cheaper than the atomic writes.
+        if !self.filter.contains_hash(hash) && !self.filter.insert_hash(hash) {
             self.len.fetch_add(1, Ordering::Relaxed);
         }
     }
+
+    /// The index of the word that fastbloom probes first. It is only a prefetch hint: a wrong index costs time, never a result.
+    #[inline]
+    fn first_word(&self, number: PhoneNumber) -> usize {
+        ((u128::from(hash(number)) * self.filter.as_slice().len() as u128) >> 64) as usize
+    }
+}
+
+/// A number is one `u64`, so an integer mixer replaces fastbloom's default SipHash.
+#[inline]
+fn hash(number: PhoneNumber) -> u64 {
+    mix(number.to_u64())
 }
 
 #[cfg(test)]
@@ -239,6 +263,39 @@ mod tests {
         assert!(fill.numbers > 99_900 && fill.numbers <= 100_000, "{fill:?}");
         assert!((0.00005..0.0002).contains(&fill.false_positives), "{fill:?}");
     }
+
+    #[test]
+    fn concurrent_inserts_into_the_same_words_lose_no_number() {
+        const THREADS: u64 = 4;
+        for round in 0..200 {
+            // The smallest filter has 48 words, so the threads contend for all of them.
+            let (bloom, start) = (Bloom::empty(0), std::sync::Barrier::new(THREADS as usize));
+            let numbers = |thread: u64| (0..32).map(move |i| number((round * THREADS + thread) * 32 + i));
+            std::thread::scope(|scope| {
+                for thread in 0..THREADS {
+                    let (bloom, start) = (&bloom, &start);
+                    scope.spawn(move || {
+                        start.wait();
+                        for number in numbers(thread) {
+                            bloom.insert(number);
+                            assert!(bloom.may_contain(number));
+                        }
+                    });
+                }
+            });
+            assert!((0..THREADS).flat_map(numbers).all(|number| bloom.may_contain(number)));
+        }
+    }
+
+    #[test]
+    fn the_prefetched_word_holds_a_bit_of_the_number() {
+        for i in 0..100 {
+            let sized = Sized::new(10_000);
+            sized.insert(number(i));
+            assert_ne!(sized.filter.as_slice()[sized.first_word(number(i))].load(Ordering::Relaxed), 0);
+        }
+    }
+
     /// Grows a filter step by step, as the background does: it begins, reads what is written, and takes over.
     #[derive(Default)]
     struct Filler(Option<(Growth, bool)>);
