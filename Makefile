@@ -1,6 +1,6 @@
-# Each target is a line that a person could type. What runs is built in release; tests and lints are not, for that takes a fraction of the
-# time, and the clusters that tests start are of the release binary. Everything is built with the whole workspace's features, so that
-# dependencies are built once for all targets. CARGO_TARGET_DIR may lie anywhere and is reused.
+# Binaries that run from here use the release profile; tests and lints use dev, which builds much faster, and the clusters that tests start
+# run the release binary. Both use the whole workspace's features, so dependencies are built once per profile. Packages and images are
+# different: they contain dnc-cli built alone with the dist profile, without test-only features. CARGO_TARGET_DIR can be anywhere.
 
 # Python writes no files beside its sources.
 export PYTHONDONTWRITEBYTECODE = 1
@@ -15,14 +15,21 @@ DNC = $(CARGO_TARGET_DIR)/release/dnc
 CHAOS = $(CARGO_TARGET_DIR)/release/dnc-chaos
 SIM = $(CARGO_TARGET_DIR)/release/dnc-sim
 BENCH = $(CARGO_TARGET_DIR)/release/dnc-bench
+# The binary for packages and images, and the target that builds it. DNC=PATH on the command line replaces both.
+ifeq ($(origin DNC),command line)
+SHIPPED = $(DNC)
+else
+SHIPPED = $(CARGO_TARGET_DIR)/dist/dnc
+BUILD_SHIPPED = dist
+endif
 SEED ?= 1
 MINUTES ?= 1
 SEEDS ?= 3
 
-.PHONY: help setup areas build tools pgo demo test api-test client-test test-console test-helm test-dashboards test-chart deb test-deb test-deb-image image compose-up test-image test-kubernetes lint deny bench bench-compare flame bench-growth bench-opt-outs bench-exemptions bench-audit bench-events bench-scaling bench-national instructions sim chaos chaos-smoke chaos-mutants nightly ci
+.PHONY: help setup areas build dist tools pgo demo test test-upgrade test-upgrade-offline api-test client-test test-console test-helm test-dashboards test-chart deb test-deb test-deb-image image compose-up test-image test-kubernetes lint deny bench bench-compare flame bench-growth bench-opt-outs bench-exemptions bench-audit bench-events bench-scaling bench-national instructions sim chaos chaos-smoke chaos-mutants nightly ci
 
 help:        ## say what there is
-	@grep -E '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/:.*## +/\t/' | expand -t 18
+	@grep -E '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/:.*## +/\t/' | expand -t 22
 
 setup:       ## install what a build needs and this machine lacks: clang, libclang; build RocksDB
 	@tools/setup.sh
@@ -30,6 +37,9 @@ setup:       ## install what a build needs and this machine lacks: clang, libcla
 
 build: setup ## build the binary
 	cargo build --release --workspace --bin dnc
+
+dist: setup  ## build the binary for packages and images: dnc-cli alone, with link-time optimization
+	cargo build --profile dist --package dnc-cli --bin dnc --locked
 
 tools: setup ## build the binary and what measures and tries it: dnc-bench, dnc-chaos, dnc-sim
 	cargo build --release --workspace --bins
@@ -40,10 +50,23 @@ pgo: tools   ## build a faster binary, guided by a profile of the bench's load; 
 demo: build  ## run a cluster, load the sample lists, check some numbers; stays up until Ctrl-C
 	DNC=$(DNC) tools/demo.sh
 
-test: export DNC_TESTS_BINARY = $(abspath $(DNC))
-test: build  ## run all tests. ALL=1 for those too that are left to `make nightly`
+# $(call run_tests,NEXTEST ARGUMENTS,CARGO TEST ARGUMENTS)
+run_tests = if cargo nextest --version >/dev/null 2>&1; then set -x; cargo nextest run --workspace $(1); else set -x; cargo test --workspace $(2); fi
+# $(call last_release,true|false): the latest release that does, or does not, allow a rolling upgrade.
+last_release = $(shell awk -F'"' '/^commit/ { commit = $$2 } /^rolling = $(1)/ { last = commit } END { print last }' tests/released/releases.toml)
+
+test test-upgrade test-upgrade-offline: export DNC_TESTS_BINARY = $(abspath $(DNC))
+test: build  ## run the tests. ALL=1 adds the slow ones, except the upgrade tests
 	@tools/setup.sh --tests
-	@if cargo nextest --version >/dev/null 2>&1; then set -x; cargo nextest run --workspace $(if $(ALL),--run-ignored all -E 'not test(write_this_release_down)'); else set -x; cargo test --workspace $(if $(ALL),-- --include-ignored --skip write_this_release_down); fi
+	@$(call run_tests,--no-fail-fast $(if $(ALL),--run-ignored all -E 'not test(write_this_release_down) and not test(/^upgrade::/)'),--no-fail-fast $(if $(ALL),-- --include-ignored --skip write_this_release_down --skip upgrade::rolling --skip upgrade::offline))
+
+test-upgrade: build ## upgrade a cluster under load from the last release, process by process. Builds that release once
+	tools/released-binary.sh $(call last_release,true)
+	@$(call run_tests,--test all --run-ignored only upgrade::rolling,--test all -- --ignored upgrade::rolling)
+
+test-upgrade-offline: build ## upgrade a stopped cluster from the last release without rolling upgrades. Builds that release once
+	tools/released-binary.sh $(call last_release,false)
+	@$(call run_tests,--test all --run-ignored only upgrade::offline,--test all -- --ignored upgrade::offline)
 
 api-test: build ## hold a running router against its OpenAPI document: some minutes. EXAMPLES=50 to choose
 	DNC=$(DNC) tools/schemathesis.sh
@@ -64,30 +87,30 @@ test-dashboards: build ## every expression of every dashboard, against a Prometh
 	@tools/setup.sh --rules
 	cd helm/tests && DNC=$(abspath $(DNC)) "$$(../../tools/python.sh helm/tests/requirements.txt)" -m pytest -q -p no:cacheprovider --confcutdir=live live
 
-test-chart: build ## the chart's pods as containers: replaced, grown, shrunk and started again under load; needs root
-	DNC=$(DNC) helm/tests/containers.sh
+test-chart: $(BUILD_SHIPPED) ## the chart's pods as containers: replaced, grown, shrunk and started again under load; needs root
+	DNC=$(SHIPPED) helm/tests/containers.sh
 
-deb: build   ## the Debian package, from the binary that is built here. FAST=1 for a larger one in seconds
-	DNC=$(DNC) deploy/debian/build.sh
+deb: $(BUILD_SHIPPED) ## the Debian package, from the binary of `make dist`. FAST=1 for a larger one in seconds
+	DNC=$(SHIPPED) deploy/debian/build.sh
 
-test-deb: build ## the package on a clean Debian with systemd: install, use, upgrade, remove, purge; needs root
-	DNC=$(DNC) tools/debian/test.sh
+test-deb: $(BUILD_SHIPPED) ## the package on a clean Debian with systemd: install, use, upgrade, remove, purge; needs root
+	DNC=$(SHIPPED) tools/debian/test.sh
 
-test-deb-image: build ## the image from the package alone; needs root
-	DNC=$(DNC) tools/image/test-package.sh
+test-deb-image: $(BUILD_SHIPPED) ## the image from the package alone; needs root
+	DNC=$(SHIPPED) tools/image/test-package.sh
 
-image: build ## the image, from the binary that is built here
-	DNC=$(DNC) deploy/image/build.sh
+image: $(BUILD_SHIPPED) ## the image, from the binary of `make dist`
+	DNC=$(SHIPPED) deploy/image/build.sh
 
 compose-up: image ## a secured cluster of ten containers with Prometheus, on loopback; `docker compose -f deploy/compose.yml down -v` ends it
-	DNC=$(DNC) deploy/image/secrets.sh
+	DNC=$(SHIPPED) deploy/image/secrets.sh
 	docker compose --file deploy/compose.yml up --detach --wait
 
-test-image: build ## the image and the Compose file, while containers are killed and cut off; needs root
-	DNC=$(DNC) tools/image/test.sh
+test-image: $(BUILD_SHIPPED) ## the image and the Compose file, while containers are killed and cut off; needs root
+	DNC=$(SHIPPED) tools/image/test.sh
 
-test-kubernetes: build ## the chart on a real Kubernetes on this machine, changed under load; needs root. Builds Kubernetes once
-	DNC=$(DNC) tools/kubernetes/test.sh
+test-kubernetes: $(BUILD_SHIPPED) ## the chart on a real Kubernetes on this machine, changed under load; needs root. Builds Kubernetes once
+	DNC=$(SHIPPED) tools/kubernetes/test.sh
 
 lint: setup  ## formatting, clippy, and for new Python files ruff and mypy; warnings denied
 	cargo fmt --all --check
@@ -166,8 +189,9 @@ chaos-mutants: setup ## bugs planted on purpose, and which scenario finds each o
 	cargo build --release --workspace --bins
 	DNC_TESTS_BINARY=$(DNC)-planted $(CHAOS) mutants --seeds $(SEEDS)
 
-nightly:     ## what takes too long for every change: all tests, many seeds and requests, every fault; hours, needs root
+nightly:     ## the checks that are too slow for CI: slow tests, upgrades, simulation, API, console, packages, chaos; hours, needs root
 	$(MAKE) test ALL=1
+	$(MAKE) test-upgrade test-upgrade-offline
 	$(MAKE) sim SEEDS=500
 	$(MAKE) api-test EXAMPLES=50 SECONDS_MAX=3600
 	$(MAKE) client-test instructions test-console test-dashboards test-chart test-image test-deb test-deb-image

@@ -16,13 +16,13 @@ if [[ "$("$profdata" --version 2>/dev/null)" != *"LLVM version $llvm."* ]]; then
 fi
 eval "$(tools/rocksdb.sh --env)"
 out="$target/pgo"
-built="$target/$host/release/dnc"
+built="$target/$host/dist/dnc"
 
 # build FLAG: the two builds must differ in nothing else, for cargo's settings go into the names that the counts are kept by.
 # With a target named, build scripts do not get the flag. Nor must C, whose compiler has another LLVM.
 build() {
     RUSTFLAGS="${RUSTFLAGS:-} $1" CFLAGS="${CFLAGS:-} -fno-profile-generate -fno-profile-use" \
-        cargo build --release --target "$host" --workspace --bin dnc --locked
+        cargo build --profile dist --target "$host" --package dnc-cli --bin dnc --locked
 }
 
 train() {

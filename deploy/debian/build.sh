@@ -2,7 +2,7 @@
 # Makes the Debian package from a binary that was built on this machine, and prints its path. What the package holds, and where, is in
 # cli/Cargo.toml; this prepares the files that are derived from others.
 #
-#   DNC     the binary (found in the target folder)
+#   DNC     the binary (default: that of `make dist`)
 #   OUT     the folder for the package (debian in the target folder)
 #   FAST=1  gzip instead of xz: a larger package in a fraction of the time
 set -euo pipefail
@@ -12,7 +12,7 @@ OUT="${OUT:+$(realpath -m "$OUT")}"
 cd "$(dirname "$0")/../.."
 
 target="$(realpath -m "${CARGO_TARGET_DIR:-target}")"
-DNC="${DNC:-$target/release/dnc}"
+DNC="${DNC:-$target/dist/dnc}"
 OUT="${OUT:-$target/debian}"
 tools/setup.sh --deb >&2
 

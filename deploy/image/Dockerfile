@@ -2,7 +2,7 @@
 # but on volumes.
 #
 #   docker build -f deploy/image/Dockerfile .      builds the binary in the image's own build stage (minutes)
-#   make image                                      takes the binary that `make build` made here
+#   make image                                      takes the binary that `make dist` made here
 #
 # BASE must hold a C and C++ runtime as new as the build's (Debian 12 or later); for HTTPS sources of lists, certificates too.
 ARG BASE=gcr.io/distroless/cc-debian12:nonroot

@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # Makes the image from a binary that was built on this machine: in seconds, where the build stage takes many minutes.
 #
-#   DNC    the binary (found in the target folder)
+#   DNC    the binary (default: that of `make dist`)
 #   IMAGE  the image's name (dnc)
 #   BASE   the image that it is laid on (the Dockerfile's)
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
-DNC="${DNC:-${CARGO_TARGET_DIR:-target}/release/dnc}"
+DNC="${DNC:-${CARGO_TARGET_DIR:-target}/dist/dnc}"
 context="$(mktemp -d)"
 trap 'rm -rf "$context"' EXIT
 

@@ -13,7 +13,7 @@ case "$folder" in
     *) echo "SECRETS must be a whole path: Compose reads it from another folder" >&2 && exit 1 ;;
 esac
 if [ -d "$folder" ]; then exit 0; fi
-DNC="${DNC:-${CARGO_TARGET_DIR:-target}/release/dnc}"
+DNC="${DNC:-${CARGO_TARGET_DIR:-target}/dist/dnc}"
 
 umask 077
 rm -rf "$folder.part"

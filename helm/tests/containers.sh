@@ -9,7 +9,7 @@ cd "$(dirname "$0")/../.."
 . tools/image/engine.sh
 
 target="$(realpath -m "${CARGO_TARGET_DIR:-target}")"
-DNC="$(realpath "${DNC:-$target/release/dnc}")"
+DNC="$(realpath "${DNC:-$target/dist/dnc}")"
 export DNC
 python="$(tools/python.sh helm/tests/requirements.txt)"
 if [ "${1:-}" != apart ]; then

@@ -9,7 +9,7 @@ cd "$(dirname "$0")/../.."
 . tools/image/engine.sh
 
 target="$(realpath -m "${CARGO_TARGET_DIR:-target}")"
-DNC="$(realpath "${DNC:-$target/release/dnc}")"
+DNC="$(realpath "${DNC:-$target/dist/dnc}")"
 export DNC
 if [ "${1:-}" != apart ]; then
     engine_prepare "$target/engine" prometheus curl

@@ -10,7 +10,7 @@ cd "$(dirname "$0")/../.."
 . tools/image/engine.sh
 
 target="$(realpath -m "${CARGO_TARGET_DIR:-target}")"
-DNC="$(realpath "${DNC:-$target/release/dnc}")"
+DNC="$(realpath "${DNC:-$target/dist/dnc}")"
 KUBERNETES="${DNC_KUBERNETES_CACHE:-$HOME/.cache/dnc-kubernetes}/1.20"
 export DNC KUBERNETES
 

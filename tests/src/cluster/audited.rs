@@ -1,6 +1,6 @@
 //! A cluster with an audit log.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 
@@ -28,6 +28,10 @@ impl<P: Places> Places for Audited<P> {
             ]);
         }
         Ok(place)
+    }
+
+    fn binary(&self) -> Result<PathBuf> {
+        self.0.binary()
     }
 
     fn credentials(&self) -> Option<Credentials> {

@@ -85,6 +85,7 @@ pub fn write(answers: &[Answer]) -> Result<String> {
 }
 
 /// What a cluster answers into which a backup of the asked one was restored: only active versions are in it, made from no other.
+/// A backup contains no audit records, and the new cluster's audit log has its own key.
 pub fn restored(mut answers: Vec<Answer>) -> Vec<Answer> {
     fn keep_active(answer: &mut Value) {
         match answer {
@@ -94,11 +95,13 @@ pub fn restored(mut answers: Vec<Answer>) -> Vec<Answer> {
                     versions.retain(|version| version["active"] == true);
                 }
                 fields.remove("parent");
+                fields.remove("public_key");
                 fields.values_mut().for_each(keep_active);
             }
             _ => {}
         }
     }
+    answers.retain(|answer| !answer.question.path.contains("/audit/records"));
     answers.iter_mut().for_each(|answer| keep_active(&mut answer.answer));
     answers
 }
@@ -140,7 +143,7 @@ impl Comparison {
                         return self.no_longer_clear(at, before, now);
                     }
                 }
-                for (name, before) in fields.iter().filter(|(name, _)| !OF_THE_MOMENT.contains(&name.as_str())) {
+                for (name, before) in fields.iter().filter(|(name, _)| !is_of_the_moment(fields, name)) {
                     match now.get(name) {
                         Some(now) if is_corrected(fields, name, before, now) => {}
                         Some(now) => self.value(&format!("{at} {name}"), before, now),
@@ -172,6 +175,12 @@ impl Comparison {
             _ => self.corrected.push(difference),
         }
     }
+}
+
+/// The `state` of a registry changes over time. That of an API key (which has a role) or a webhook (which has a kind) is stored.
+fn is_of_the_moment(of: &Map<String, Value>, name: &str) -> bool {
+    let is_stored = name == "state" && (of.contains_key("role") || of.contains_key("kind"));
+    OF_THE_MOMENT.contains(&name) && !is_stored
 }
 
 /// What later releases say otherwise because it misled: all that is not CLEAR reads as "do not call", and states count business
@@ -230,6 +239,13 @@ mod tests {
         let broken = ["/ name: gone", "/ numbers: was 2, is 3", "/ versions: {\"id\":1} is gone"];
         assert_eq!(compared.broken, broken.map(|what| format!("default: {what}")));
         assert!(compared.verify().is_err());
+    }
+
+    #[test]
+    fn a_paused_webhook_must_stay_paused() {
+        let webhook = |state: &str| json!({ "kind": "outbound", "state": state });
+        assert_eq!(compare(webhook("paused"), webhook("active")).broken.len(), 1);
+        assert_eq!(compare(json!({ "state": "fresh" }), json!({ "state": "stale" })), Comparison::default());
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use std::env;
 use std::path::PathBuf;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 
 use super::Release;
 
@@ -13,12 +13,19 @@ pub const FOLDER: &str = "DNC_RELEASED";
 // === impl Release ===
 
 impl Release {
-    /// Its binary, if it was built.
-    pub fn binary(&self) -> Result<Option<PathBuf>> {
+    /// Its binary. Fails if it has not been built.
+    pub fn binary(&self) -> Result<PathBuf> {
         let folder = match env::var_os(FOLDER) {
             Some(folder) => PathBuf::from(folder),
             None => PathBuf::from(env::var_os("HOME").context("find the home folder")?).join(".cache/dnc/released"),
         };
-        Ok(Some(folder.join(&self.commit).join("dnc")).filter(|path| path.is_file()))
+        let path = folder.join(&self.commit).join("dnc");
+        ensure!(
+            path.is_file(),
+            "{} is missing; build it with tools/released-binary.sh {}",
+            path.display(),
+            self.commit
+        );
+        Ok(path)
     }
 }

@@ -30,14 +30,20 @@ pub async fn fill(router: SocketAddr) -> Result<Vec<Question>> {
         send(router, "default", "POST", "import?registry=federal&list_date=TODAY&file_name=list.csv&covers=201", &list)
             .await?;
     }
-    for line in REQUESTS.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
+    send_all(router, REQUESTS).await?;
+    Ok(questions(&numbers))
+}
+
+/// Sends requests that are written in the format of `fill.txt`.
+pub(super) async fn send_all(router: SocketAddr, requests: &str) -> Result<()> {
+    for line in requests.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
         let (tenant, rest) = word(line).context("a tenant")?;
         let (method, rest) = word(rest).context("a method")?;
         let (path, body) = word(rest).unwrap_or((rest, "null"));
-        let body = serde_json::from_str(&body.replace("TODAY", &today().to_string()))?;
-        send(router, tenant, method, path, &body).await?;
+        let body = body.replace("TODAY", &today().to_string()).replace("NOW", &jiff::Timestamp::now().to_string());
+        send(router, tenant, method, path, &serde_json::from_str(&body)?).await?;
     }
-    Ok(questions(&numbers))
+    Ok(())
 }
 
 fn word(line: &str) -> Option<(&str, &str)> {

@@ -10,6 +10,7 @@ mod binary;
 pub mod commands;
 mod fill;
 pub mod grpc;
+pub mod operations;
 pub mod rest;
 mod write;
 

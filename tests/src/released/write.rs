@@ -7,32 +7,36 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
-use super::{answers, commands, fill, folder, tar};
+use super::{answers, commands, fill, folder, operations, tar};
 use crate::cluster::Dev;
-use crate::http;
+use crate::{command, http};
 
 /// Formats in which opt-outs are exported, and their content types.
 pub const EXPORTS: [(&str, &str); 2] = [("csv", "text/csv"), ("jsonl", "application/x-ndjson")];
 
-/// Makes the folder of a release from its binary and the .proto files of this clone.
+/// Creates the directory of a release from its binary and the .proto files of its commit.
 pub async fn write(commit: &str, binary: &Path) -> Result<()> {
     let to = folder().join(commit);
     fs::create_dir(&to).with_context(|| format!("create {}", to.display()))?;
-    for protos in ["../proto/proto", "../consensus/proto"] {
-        let from = Path::new(env!("CARGO_MANIFEST_DIR")).join(protos);
-        let copied = Command::new("cp").arg("-r").arg(from.join(".")).arg(to.join("proto")).status()?;
-        ensure!(copied.success(), "copy {}", from.display());
+    let work = tempfile::tempdir()?;
+    fs::create_dir(to.join("proto"))?;
+    for protos in ["proto/proto", "consensus/proto"] {
+        let repository = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
+        let archive = work.path().join("proto.tar").display().to_string();
+        command::run("git", &["-C", repository, "archive", "--output", &archive, &format!("{commit}:{protos}")])?;
+        tar(Command::new("tar").args(["-xf", &archive, "-C"]).arg(to.join("proto")))?;
     }
     fs::write(to.join("cli.txt"), commands::write(&commands::of(binary)?))?;
 
-    let work = tempfile::tempdir()?;
     let [data, backups] = ["data", "backups"].map(|name| work.path().join(name));
     fs::create_dir(&backups)?;
     let cluster = Dev::start(binary, &data).await?;
     let document = http::get(cluster.rest(), "/api/v1/openapi.json").await?;
     fs::write(to.join("openapi.json"), &document.body)?;
     let questions = fill(cluster.rest()).await?;
-    let answers = answers::ask(cluster.rest(), questions).await?;
+    let mut answers = operations::fill(cluster.rest()).await?;
+    answers.extend(answers::ask(cluster.rest(), questions).await?);
+    operations::write_proof(cluster.rest(), &to).await?;
     fs::write(to.join("answers.jsonl"), answers::write(&answers)?)?;
     for (format, _) in EXPORTS {
         let path = format!("/api/v1/dnc/suppression/export?format={format}");

@@ -7,6 +7,7 @@ use dnc_tests::binary::dnc;
 use dnc_tests::cluster::Dev;
 use dnc_tests::http;
 use dnc_tests::released::answers::{self, Answer};
+use dnc_tests::released::operations::{self, PROOF, PUBLIC_KEY};
 use dnc_tests::released::{EXPORTS, Release, commands, grpc, kept, rest, write};
 use dnc_tests::wait::until;
 use serde_json::json;
@@ -81,6 +82,25 @@ async fn a_backup_of_a_release_restores_and_answers_as_before_and_its_exports_ar
             ensure!(imported["unchanged"].as_u64() > Some(0), "{format}: {imported}");
             ensure!(imported["unchanged"] == imported["entries"], "{format}: {imported}");
         }
+        cluster.end().await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_audit_archive_of_a_release_and_old_and_new_proofs_of_its_records_verify() -> Result<()> {
+    let audited: Vec<Release> = kept()?.into_iter().filter(|release| release.folder().join(PROOF).exists()).collect();
+    ensure!(!audited.is_empty(), "no release has a {PROOF}");
+    for release in audited {
+        let public_key = release.read(PUBLIC_KEY)?;
+        operations::verify_proof(&dnc()?, &release.folder(), &public_key).context("the release's proof")?;
+
+        let work = tempfile::tempdir()?;
+        release.unpack("data.tar.gz", work.path())?;
+        let cluster = Dev::start(&dnc()?, &work.path().join("data")).await?;
+        operations::write_proof(cluster.rest(), work.path()).await?;
+        operations::verify_proof(&dnc()?, work.path(), &public_key).context("a new proof of an old record")?;
+        operations::verify_archive(cluster.rest()).await?;
         cluster.end().await?;
     }
     Ok(())

@@ -1,15 +1,15 @@
 //! A loaded cluster of separate processes goes from an earlier release's binary to this one, and loses nothing.
 //!
-//! Earlier binaries are built by `tools/released-binary.sh`. Where one is missing the test says so and does nothing.
+//! These tests are ignored by default because they need a released binary. Their make targets build it with `tools/released-binary.sh`.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use dnc_tests::binary::dnc;
-use dnc_tests::cluster::{Cluster, Loopback, Place, Places, Size, Victim};
+use dnc_tests::cluster::{Audited, Cluster, Loopback, Place, Places, Size, Victim};
 use dnc_tests::numbers::Numbers;
-use dnc_tests::released::{Release, answers, fill, releases};
+use dnc_tests::released::{answers, fill, operations, releases};
 use dnc_tests::wait::until;
 use dnc_tests::workload::{Load, Routers, Workload};
 
@@ -31,22 +31,15 @@ impl Places for Program {
     }
 }
 
-/// The binary of a release; says so if there is none, since then nothing is shown.
-#[allow(clippy::print_stdout, reason = "the runner shows it among the results")]
-fn built(release: &Release) -> Result<Option<PathBuf>> {
-    let binary = release.binary()?;
-    if binary.is_none() {
-        println!("NOT RUN: there is no binary of {0}; `tools/released-binary.sh {0}` builds it", release.commit);
-    }
-    Ok(binary)
+/// The binary of the latest release that does, or does not, allow a rolling upgrade.
+fn released_binary(rolling: bool) -> Result<PathBuf> {
+    releases()?.into_iter().rfind(|release| release.rolling == rolling).context("no such release")?.binary()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_that_is_stopped_for_an_upgrade_keeps_all_that_it_acknowledged() -> Result<()> {
-    let last = releases()?.into_iter().rfind(|release| !release.rolling);
-    let Some(old) = last.as_ref().map(built).transpose()?.flatten() else {
-        return Ok(());
-    };
+#[ignore = "needs a released binary: make test-upgrade-offline"]
+async fn offline_upgrade_keeps_everything_that_was_acknowledged() -> Result<()> {
+    let old = released_binary(false)?;
     let (load, numbers) = load();
     let mut cluster = Cluster::start_in(Size::default(), &mut Program(old)).await?;
     cluster.import(&numbers.list_files()).await?;
@@ -67,22 +60,17 @@ async fn a_cluster_that_is_stopped_for_an_upgrade_keeps_all_that_it_acknowledged
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_check_fails_and_nothing_is_lost_while_a_cluster_is_upgraded_process_by_process() -> Result<()> {
-    let new = dnc()?;
-    let old = match releases()?.into_iter().rfind(|release| release.rolling) {
-        // No release allows it yet: this build takes the part of both.
-        None => new.clone(),
-        Some(release) => match built(&release)? {
-            Some(old) => old,
-            None => return Ok(()),
-        },
-    };
+#[ignore = "needs a released binary: make test-upgrade"]
+async fn rolling_upgrade_under_load_fails_no_check_and_loses_nothing() -> Result<()> {
+    let (old, new) = (released_binary(true)?, dnc()?);
     let (load, numbers) = load();
-    let mut cluster = Cluster::start_in(Size::default(), &mut Program(old)).await?;
+    let mut cluster = Cluster::start_in(Size::default(), &mut Audited(Program(old), 1)).await?;
     cluster.import(&numbers.list_files()).await?;
     let questions = fill(cluster.routers[0].http).await?;
-    let before = answers::ask(cluster.routers[0].http, questions).await?;
+    let mut before = operations::fill(cluster.routers[0].http).await?;
+    before.extend(answers::ask(cluster.routers[0].http, questions).await?);
     let (old, new) = (cluster.binary().to_path_buf(), cluster.keep_binary(&new, "dnc-new")?);
+    ensure!(std::fs::read(&old)? != std::fs::read(&new)?, "the cluster runs the new binary already");
     let workload = Workload::start(Routers::for_clients(&cluster.contacts(), load.clients)?, numbers, load);
     // Routers, voters, nodes: as long as one node is old, the cluster does nothing that is new, and there is a way back.
     let mut victims = cluster.size().victims();
@@ -101,6 +89,7 @@ async fn no_check_fails_and_nothing_is_lost_while_a_cluster_is_upgraded_process_
     println!("{report}");
     ensure!(report.holds(), "{report}");
     ensure!(report.counts.checks > 5_000 && report.counts.suppressed > 100, "too little load: {report}");
+    operations::verify_archive(cluster.routers[1].http).await?;
     cluster.compare_replicas(&cluster.name().await?).await?;
     cluster.passed()
 }

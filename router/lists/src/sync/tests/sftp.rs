@@ -1,6 +1,6 @@
 //! A real SFTP server: Debian's, as a child of the test, on a loopback port, with keys of its own.
 //!
-//! `tools/setup.sh --tests` installs it. Where it is not installed these tests say so and end.
+//! `tools/setup.sh --tests` installs it. Without it these tests fail.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -27,12 +27,8 @@ impl Drop for Sshd {
 }
 
 impl Sshd {
-    /// Starts it; none if it is not installed.
-    async fn start() -> Option<Self> {
-        if !Path::new(SSHD).exists() {
-            eprintln!("skipped: {SSHD} is not there; tools/setup.sh --tests installs it");
-            return None;
-        }
+    async fn start() -> Self {
+        assert!(Path::new(SSHD).exists(), "{SSHD} is missing; install it with tools/setup.sh --tests");
         // Not in /tmp itself: sshd wants no folder above that others can write to, unless it is told not to mind.
         let folder = tempfile::tempdir().expect("a folder");
         for key in ["host", "user", "stranger"] {
@@ -69,7 +65,7 @@ impl Sshd {
             assert!(Instant::now() < deadline, "sshd does not listen");
             tokio::task::yield_now().await;
         }
-        Some(server)
+        server
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -93,7 +89,7 @@ impl Sshd {
 
 #[tokio::test]
 async fn lists_are_fetched_from_a_real_server() {
-    let Some(server) = Sshd::start().await else { return };
+    let server = Sshd::start().await;
     let put = |name: &str, content: &str| std::fs::write(server.path("lists").join(name), content).expect("written");
     put(&list_name("201"), LIST);
     put(&list_name("818"), "818,5550100\n");
@@ -112,7 +108,7 @@ async fn lists_are_fetched_from_a_real_server() {
 
 #[tokio::test]
 async fn a_key_can_be_the_registrys_own() {
-    let Some(server) = Sshd::start().await else { return };
+    let server = Sshd::start().await;
     std::fs::write(server.path("lists").join(list_name("201")), LIST).expect("written");
     let key = std::fs::read_to_string(server.path("user")).expect("a key");
     let bench = Bench::new(&server.url(), SyncOptions { sftp_key_file: String::new(), ..server.options("", "known") });
@@ -123,7 +119,7 @@ async fn a_key_can_be_the_registrys_own() {
 
 #[tokio::test]
 async fn strangers_on_either_side_are_refused() {
-    let Some(server) = Sshd::start().await else { return };
+    let server = Sshd::start().await;
     let says = async |options: SyncOptions, says: &str| {
         let failed = Bench::new(&server.url(), options).sync().await;
         assert_eq!(failed.outcome, Outcome::Failed);

@@ -1,0 +1,92 @@
+//! What releases since 86115ed3 store in addition to [`fill`](super::fill()): API keys, webhooks, a rollout and the audit log.
+
+use std::fs;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use serde_json::{Value, json};
+use tokio::net::TcpListener;
+
+use super::answers::{self, Answer, Question};
+use super::fill::send_all;
+use crate::wait::until;
+use crate::{command, http};
+
+/// A proof of one audit record, in a release's directory.
+pub const PROOF: &str = "proof.json";
+
+/// The public key of the audit log that [`PROOF`] is from.
+pub const PUBLIC_KEY: &str = "public-key";
+
+const REQUESTS: &str = include_str!("../../released/fill-operations.txt");
+
+/// The check and the call that the requests record for the tenant acme.
+const RECORDS: &str = "audit/records?call_id=released-1";
+
+/// How long the audit log may take to open, or to archive a record.
+const ARCHIVE_LIMIT: Duration = Duration::from_secs(90);
+
+/// Adds them to a cluster that is filled already and has an audit log. Returns the responses that later releases must repeat.
+pub async fn fill(router: SocketAddr) -> Result<Vec<Answer>> {
+    until(ARCHIVE_LIMIT, "the audit log to open", || async {
+        Ok((get(router, "audit").await?["open"] == true).then_some(()))
+    })
+    .await?;
+    // The outbound webhook points here, and it is paused before this listener closes.
+    let receiver = TcpListener::bind("127.0.0.1:0").await?;
+    send_all(router, &REQUESTS.replace("RECEIVER", &receiver.local_addr()?.to_string())).await?;
+    until(ARCHIVE_LIMIT, "the check and the call to be archived", || async {
+        Ok((get(router, RECORDS).await?["records"].as_array().map(Vec::len) == Some(2)).then_some(()))
+    })
+    .await?;
+
+    // Each query, with the fields of its response that change over time.
+    let queries: [(&str, &str, &[&str]); 6] = [
+        ("default", "keys", &[]),
+        ("default", "webhooks", &[]),
+        ("small", "webhooks", &[]),
+        ("small", "rollout", &["since"]),
+        ("acme", "audit", &["entries", "archived_at", "waiting_changes", "problem"]),
+        ("acme", RECORDS, &["behind"]),
+    ];
+    let mut responses = answers::ask(router, queries.map(|(tenant, path, _)| question(tenant, path))).await?;
+    for (response, (_, _, changing)) in responses.iter_mut().zip(queries) {
+        response.answer.as_object_mut().context("a JSON object")?.retain(|name, _| !changing.contains(&name.as_str()));
+    }
+    Ok(responses)
+}
+
+/// Writes [`PROOF`] for the recorded check, and [`PUBLIC_KEY`], into a directory.
+pub async fn write_proof(router: SocketAddr, directory: &Path) -> Result<()> {
+    let records = get(router, RECORDS).await?;
+    let check = records["records"].as_array().into_iter().flatten().find(|record| record["event"] == "check");
+    let id = check.and_then(|record| record["id"].as_str()).context("the recorded check")?;
+    fs::write(directory.join(PROOF), get(router, &format!("audit/records/{id}/proof")).await?.to_string())?;
+    let status = get(router, "audit").await?;
+    Ok(fs::write(directory.join(PUBLIC_KEY), status["public_key"].as_str().context("the log's public key")?)?)
+}
+
+/// Verifies the proof in a directory with the binary and with the standalone script.
+pub fn verify_proof(binary: &Path, directory: &Path, public_key: &str) -> Result<()> {
+    let proof = directory.join(PROOF).display().to_string();
+    command::run(&binary.display().to_string(), &["audit", "verify", &proof, "--public-key", public_key])?;
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/verify_proof.py");
+    command::run("python3", &[script, &proof, public_key]).map(drop)
+}
+
+/// Fails unless the cluster's audit archive is intact.
+pub async fn verify_archive(router: SocketAddr) -> Result<()> {
+    let report = http::post(router, "/api/v1/dnc/audit/verify", &json!({})).await?.json()?;
+    ensure!(report["intact"] == true && report["records"].as_u64() >= Some(2), "{report}");
+    Ok(())
+}
+
+fn question(tenant: &str, path: &str) -> Question {
+    Question { tenant: tenant.into(), path: format!("/api/v1/dnc/{path}") }
+}
+
+async fn get(router: SocketAddr, path: &str) -> Result<Value> {
+    Ok(answers::ask(router, [question("acme", path)]).await?.pop().context("a response")?.answer)
+}
