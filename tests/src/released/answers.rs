@@ -14,8 +14,8 @@ use serde_json::{Map, Value};
 use crate::http;
 
 /// Fields that say when something was asked, not what is so: a registry with a schedule is fetched as soon as its time is past.
-const OF_THE_MOMENT: [&str; 7] =
-    ["revision", "checked_at", "age_days", "stale_in_days", "state", "last_sync", "next_sync"];
+const OF_THE_MOMENT: [&str; 8] =
+    ["revision", "checked_at", "age_days", "stale_in_days", "state", "last_sync", "next_sync", "problem"];
 
 /// After this time lists are too old unless their registry allows more, and one that is too old is enough.
 const LIST_AGE_MAX: SignedDuration = SignedDuration::from_hours(31 * 24);
@@ -85,7 +85,7 @@ pub fn write(answers: &[Answer]) -> Result<String> {
 }
 
 /// What a cluster answers into which a backup of the asked one was restored: only active versions are in it, made from no other.
-/// A backup contains no audit records, and the new cluster's audit log has its own key.
+/// A backup contains no API keys or audit records, and the new cluster's audit log has its own key.
 pub fn restored(mut answers: Vec<Answer>) -> Vec<Answer> {
     fn keep_active(answer: &mut Value) {
         match answer {
@@ -101,7 +101,7 @@ pub fn restored(mut answers: Vec<Answer>) -> Vec<Answer> {
             _ => {}
         }
     }
-    answers.retain(|answer| !answer.question.path.contains("/audit/records"));
+    answers.retain(|answer| !["/audit/records", "/dnc/keys"].iter().any(|path| answer.question.path.contains(path)));
     answers.iter_mut().for_each(|answer| keep_active(&mut answer.answer));
     answers
 }

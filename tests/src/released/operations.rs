@@ -48,7 +48,7 @@ pub async fn fill(router: SocketAddr) -> Result<Vec<Answer>> {
         ("default", "webhooks", &[]),
         ("small", "webhooks", &[]),
         ("small", "rollout", &["since"]),
-        ("acme", "audit", &["entries", "archived_at", "waiting_changes", "problem"]),
+        ("acme", "audit", &["entries", "archived_at", "waiting_changes"]),
         ("acme", RECORDS, &["behind"]),
     ];
     let mut responses = answers::ask(router, queries.map(|(tenant, path, _)| question(tenant, path))).await?;
