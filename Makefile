@@ -128,9 +128,9 @@ bench: build ## measure the parts, then a cluster in one process under load
 	cargo bench --workspace
 	DNC=$(DNC) tools/bench.sh
 
-bench-compare: tools ## a cluster against Redis and PostgreSQL, servers on core 1, load on core 0. NUMBERS=10000000 ROUNDS=15 NODES=1 to choose, SECURED=1 to measure it with TLS and keys too
+bench-compare: tools ## compare a cluster with Redis, Valkey, PostgreSQL and nginx, into docs/performance.md. ARGS="--rounds 5 --only rest_check" goes to dnc-bench
 	@tools/setup.sh --bench
-	DNC=$(DNC) tools/bench-compare.sh
+	DNC=$(DNC) tools/bench-compare.sh $(ARGS)
 
 flame: WORKS = packed_bulk stream unary
 flame: tools ## flame graphs of a cluster under load, into docs/; needs root. WORKS=stream to choose

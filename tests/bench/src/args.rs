@@ -1,4 +1,4 @@
-//! What can be typed.
+//! Command-line arguments.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -101,9 +101,9 @@ pub struct OptOutsArgs {
     pub markdown: Option<PathBuf>,
 }
 
-/// Compares a cluster with Redis and PostgreSQL on this machine.
+/// Compares a cluster with Redis, Valkey, PostgreSQL and nginx on this machine.
 #[derive(clap::Parser)]
-#[command(name = "dnc-bench", max_term_width = 100, args_conflicts_with_subcommands = true)]
+#[command(name = "dnc-bench", max_term_width = 100, args_override_self = true, args_conflicts_with_subcommands = true)]
 pub struct Args {
     /// Measures something else instead.
     #[command(subcommand)]
@@ -117,34 +117,43 @@ pub struct Args {
     /// Rounds; figures are their medians.
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=101))]
     pub rounds: u32,
-    /// How long each work is measured in each round, seconds.
+    /// Seconds for each measurement in each round. wrk rounds them up to whole seconds.
     #[arg(long, value_name = "T", default_value_t = 3.0)]
     pub seconds: f64,
-    /// Storage nodes of the cluster, each number on all of them up to three.
+    /// Storage nodes of the baseline setup. Each number has up to three replicas.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=9))]
     pub nodes: u32,
-    /// Measure each work secured too, by turns: TLS on all connections of the cluster, keys for its callers, and Redis with TLS.
+    /// Add the production setup: three nodes, TLS, API keys, an audit log and opt-outs.
+    #[arg(long)]
+    pub production: bool,
+    /// Add `dnc dev` as a setup, for the wrk workloads.
+    #[arg(long)]
+    pub dev: bool,
+    /// Add a setup with TLS and API keys.
     #[arg(long)]
     pub secured: bool,
-    /// Compare with a cluster that holds a million opt-outs too, and with one of three nodes.
-    #[arg(long)]
-    pub variants: bool,
-    /// Compare with a cluster that records in an audit log, and archives on its one router
+    /// Add a setup with an audit log.
     #[arg(long)]
     pub audited: bool,
+    /// Add a setup with opt-outs and a setup with three nodes.
+    #[arg(long)]
+    pub variants: bool,
+    /// Opt-outs in the setups that have them.
+    #[arg(long, value_name = "N", default_value_t = 1_000_000)]
+    pub opt_outs: usize,
     /// Core of the servers.
     #[arg(long, value_name = "CORE", default_value_t = 1)]
     pub server_core: usize,
     /// Core of the load.
     #[arg(long, value_name = "CORE", default_value_t = 0)]
     pub load_core: usize,
-    /// Works to measure, all unless given.
-    #[arg(long, value_name = "WORK", value_delimiter = ',')]
+    /// Workloads to measure (default: all): rest_check, rest_gate, packed_bulk, stream, unary, unary_frames, grpc_gate, json_bulk, idle.
+    #[arg(long, value_name = "WORKLOAD", value_delimiter = ',')]
     pub only: Vec<String>,
-    /// Leave Redis and PostgreSQL out.
+    /// Start no other servers, and run the wrk workloads only if --only names them.
     #[arg(long)]
     pub alone: bool,
-    /// Compare with another build of the cluster, instead of Redis and PostgreSQL.
+    /// Compare with another dnc binary in each setup, instead of the other servers.
     #[arg(long, value_name = "BINARY")]
     pub against: Option<PathBuf>,
     /// File for the figures, as JSON.
@@ -164,10 +173,5 @@ impl Args {
     /// How long each work is measured in each round.
     pub fn window(&self) -> Duration {
         Duration::from_secs_f64(self.seconds.clamp(0.1, 600.0))
-    }
-
-    /// Whether a work is to be measured.
-    pub fn wants(&self, work: &str) -> bool {
-        self.only.is_empty() || self.only.iter().any(|wanted| wanted == work)
     }
 }

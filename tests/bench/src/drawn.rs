@@ -47,6 +47,11 @@ impl Drawn {
         self.many(1)[0]
     }
 
+    /// The next number that is not listed.
+    pub fn clear(&mut self) -> Query {
+        std::iter::repeat_with(|| self.one()).find(|query| !query.listed).expect("the iterator is endless")
+    }
+
     /// The next few numbers.
     pub fn many(&mut self, count: usize) -> &[Query] {
         if self.next + count > self.all.len() {

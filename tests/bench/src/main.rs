@@ -1,12 +1,10 @@
-//! `dnc-bench`: the same numbers and the same questions for a cluster, for Redis and for PostgreSQL, in one run.
+//! `dnc-bench` compares a cluster with Redis, Valkey, PostgreSQL and nginx in one run.
 //!
-//! All servers run on one core and the load on another. Each round measures every work on each system in turn, so that what
-//! disturbs the machine disturbs all of them; what is reported is the median of the rounds. While one system is measured the
-//! cluster's processes are stopped if it is not theirs, for they do some work even when nobody asks (the others do none).
-//! Every answer is held against what is known of the number: a run with a wrong one fails. With `--secured` each work is measured in the
-//! clear and with TLS and keys, by turns.
+//! All servers run on one core and the load on another. Each round measures every load once, so that a change in the machine's speed
+//! affects all servers alike. The reports contain medians over the rounds. A wrong response fails the run.
 //!
-//! Start at [`rounds::run`]; `ours`, `redis` and `postgres` each start a system, load it and ask it; `report` writes down what came out.
+//! Start at [`rounds::run`]. `workloads` are the rows of the table, `setup` its columns, and `plan` combines them. `ours`, `redis`,
+//! `postgres` and `nginx` each start a server and load it; `report` writes the results.
 //! [`events`], [`growth`], [`national`], [`opt_outs`] and [`scaling`] measure a cluster alone.
 
 mod args;
@@ -16,10 +14,12 @@ mod growth;
 mod lists;
 mod measure;
 mod national;
+mod nginx;
 mod opt_outs;
 mod ours;
 mod pin;
 mod pipe;
+mod plan;
 mod plot;
 mod postgres;
 mod redis;
@@ -27,7 +27,9 @@ mod report;
 mod rounds;
 mod scaling;
 mod server;
-mod wire;
+mod setup;
+mod workloads;
+mod wrk;
 
 use std::process::ExitCode;
 

@@ -39,7 +39,7 @@ const START: Duration = Duration::from_secs(60);
 const LOOK: Duration = Duration::from_millis(100);
 
 /// How numbers are asked for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum How {
     /// `WHERE number = $1`.
     One,
@@ -50,7 +50,7 @@ pub enum How {
 /// A running PostgreSQL with the numbers in it.
 pub struct Postgres {
     port: u16,
-    _server: Server,
+    pub server: Server,
     _folder: TempDir,
 }
 
@@ -93,8 +93,8 @@ impl Postgres {
         ] {
             command.args(["-c", setting]);
         }
-        let server = Server::start("postgres", command, port).await?;
-        Ok(Self { port, _server: server, _folder: folder })
+        let server = Server::start("PostgreSQL", command, port).await?;
+        Ok(Self { port, server, _folder: folder })
     }
 
     /// Puts the numbers in; the bytes of the table with its index.

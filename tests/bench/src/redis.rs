@@ -1,4 +1,4 @@
-//! Redis: one set of all numbers, and sets of one block each, small enough that Redis packs them.
+//! Redis and Valkey: one set of all numbers, and sets of one block each, small enough that Redis packs them.
 //!
 //! Spoken to by hand: requests are written as they go over the wire, and of answers only the integers are read, so that the
 //! client costs less than the server.
@@ -11,8 +11,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use dnc_core::generate::NationalList;
 use dnc_load::{Query, Tally};
-use dnc_tests::cluster::secured::authority;
-use dnc_tls::{CaFile, Role};
+use dnc_tls::{CaFile, Files};
 use futures::future::try_join_all;
 use tempfile::TempDir;
 use tokio::time::Instant;
@@ -20,8 +19,8 @@ use tokio::time::Instant;
 use crate::drawn::Drawn;
 use crate::measure::{self, Rate};
 use crate::pipe::Pipe;
-use crate::server::Server;
-use crate::wire::Wire;
+use crate::server::{self, Server};
+use crate::setup::Transport;
 
 /// The set of all numbers.
 const ALL: &str = "all";
@@ -31,11 +30,16 @@ const ADD_AT_ONCE: usize = 1_000;
 const CLIENTS: usize = 50;
 /// Connections that ask in bulk.
 const BULK_CLIENTS: usize = 8;
-/// How long its certificate is good.
-const DAY: Duration = Duration::from_secs(86_400);
+
+/// The two servers that speak this protocol.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Flavor {
+    Redis,
+    Valkey,
+}
 
 /// How numbers are asked for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum How {
     /// `SMISMEMBER`, of so many numbers.
     Many(usize),
@@ -50,7 +54,7 @@ pub struct Redis {
     port: u16,
     /// Its port with TLS, and the CA to hold it against there.
     secured: Option<(u16, CaFile)>,
-    _server: Server,
+    pub server: Server,
     _folder: TempDir,
 }
 
@@ -60,24 +64,24 @@ struct Connection(Pipe);
 
 impl Redis {
     /// Starts one, without persistence, and if it is to be secured with a second port for that.
-    pub async fn start(secured: bool) -> Result<Self> {
+    pub async fn start(flavor: Flavor, secured: bool) -> Result<Self> {
+        let (name, program) = match flavor {
+            Flavor::Redis => ("Redis", "redis-server"),
+            Flavor::Valkey => ("Valkey", "valkey-server"),
+        };
         let folder = tempfile::Builder::new().prefix("dnc-bench-redis-").tempdir()?;
         let port = dnc_tests::ports::free()?.port();
-        let mut command = Command::new("redis-server");
+        let mut command = Command::new(program);
         command.args(["--port", &port.to_string(), "--bind", "127.0.0.1", "--save", "", "--appendonly", "no"]);
         command.arg("--dir").arg(folder.path());
         let secured = if secured { Some(with_tls(&mut command, folder.path())?) } else { None };
-        let server = Server::start("redis-server", command, port).await;
-        let server = match secured {
-            Some(_) => server.context("is it a Redis with TLS, as Debian's is?")?,
-            None => server?,
-        };
-        Ok(Self { port, secured, _server: server, _folder: folder })
+        let server = Server::start(name, command, port).await?;
+        Ok(Self { port, secured, server, _folder: folder })
     }
 
     /// Puts the numbers in; what it takes in memory, bytes: as one set, and as sets of blocks.
     pub async fn load(&self, list: &NationalList) -> Result<(u64, u64)> {
-        let mut connection = self.connect(Wire::Clear).await?;
+        let mut connection = self.connect(Transport::Plaintext).await?;
         let empty = connection.memory().await?;
         let added = connection.add_all(list).await?;
         ensure!(added == list.ascending().count() as i64, "a number was there already");
@@ -98,11 +102,11 @@ impl Redis {
     }
 
     /// Asks as fast as answers come.
-    pub async fn ask(&self, how: How, wire: Wire, drawn: &mut Drawn, window: Duration) -> Result<Rate> {
+    pub async fn ask(&self, how: How, transport: Transport, drawn: &mut Drawn, window: Duration) -> Result<Rate> {
         let clients = if matches!(how, How::Many(_)) { BULK_CLIENTS } else { CLIENTS };
         let mut connections = Vec::new();
         for _ in 0..clients {
-            connections.push(self.connect(wire).await?);
+            connections.push(self.connect(transport).await?);
         }
         let drawn = std::cell::RefCell::new(drawn);
         let window = measure::window(window);
@@ -131,11 +135,11 @@ impl Redis {
         Rate::of(window, try_join_all(each).await?)
     }
 
-    async fn connect(&self, wire: Wire) -> Result<Connection> {
-        let (port, ca) = match (wire, &self.secured) {
-            (Wire::Clear, _) => (self.port, None),
-            (Wire::Secured, Some((port, ca))) => (*port, Some(ca)),
-            (Wire::Secured, None) => bail!("Redis was started without TLS"),
+    async fn connect(&self, transport: Transport) -> Result<Connection> {
+        let (port, ca) = match (transport, &self.secured) {
+            (Transport::Plaintext, _) => (self.port, None),
+            (Transport::Tls, Some((port, ca))) => (*port, Some(ca)),
+            (Transport::Tls, None) => bail!("Redis was started without TLS"),
         };
         Pipe::connect(port, ca).await.map(Connection)
     }
@@ -144,12 +148,7 @@ impl Redis {
 /// Has Redis listen at a port with TLS; that, and the CA to hold it against.
 fn with_tls(command: &mut Command, folder: &Path) -> Result<(u16, CaFile)> {
     let port = dnc_tests::ports::free()?.port();
-    let authority = authority(1)?;
-    let issued = authority.issue(Role::Router, "redis", &["127.0.0.1".into()], DAY)?;
-    let [cert, key, ca] = ["cert.pem", "key.pem", "ca.pem"].map(|name| folder.join(name));
-    for (path, text) in [(&cert, &*issued.cert), (&key, &*issued.key), (&ca, authority.pem())] {
-        std::fs::write(path, text).with_context(|| format!("write {}", path.display()))?;
-    }
+    let Files { cert, key, ca } = server::certificate(folder)?;
     command.args(["--tls-port", &port.to_string(), "--tls-auth-clients", "no"]);
     command.arg("--tls-cert-file").arg(cert).arg("--tls-key-file").arg(key);
     Ok((port, CaFile::new(ca)))

@@ -16,10 +16,12 @@ use crate::drawn::Drawn;
 use crate::measure::median;
 use crate::ours::{How, Ours};
 use crate::report::{circumstances, print, replace, say, thousands};
-use crate::rounds::WORKS;
+use crate::workloads::WORKLOADS;
 use crate::{lists, pin};
 
 const SEED: u64 = 1;
+/// The workloads that are measured.
+const MEASURED: [&str; 5] = ["packed_bulk", "stream", "unary", "unary_frames", "json_bulk"];
 /// The servers' own core, and the one that they share with the load.
 const FIRST: usize = 1;
 const SECOND: usize = 0;
@@ -84,16 +86,16 @@ pub async fn run(args: &ScalingArgs) -> Result<()> {
         circumstances(),
         "| --- ".repeat(6),
     );
-    for work in WORKS.iter().filter(|work| work.ours != How::Idle) {
+    for work in WORKLOADS.iter().filter(|work| MEASURED.contains(&work.name)) {
         let mut samples = vec![Vec::new(); LAYOUTS.len()];
         for _ in 0..args.rounds {
             for ((ours, _), samples) in clusters.iter_mut().zip(&mut samples) {
-                let sample = sample(ours, work.ours, &mut drawn, window).await;
+                let sample = sample(ours, work.how, &mut drawn, window).await;
                 samples.push(sample.with_context(|| format!("measure {}", work.name))?);
             }
         }
         say(format_args!("{} is measured", work.name));
-        table.extend(LAYOUTS.iter().zip(&samples).map(|(layout, own)| row(work.what, layout, own, &samples[0])));
+        table.extend(LAYOUTS.iter().zip(&samples).map(|(layout, own)| row(work.title, layout, own, &samples[0])));
     }
     for (mut ours, _network) in clusters {
         ours.resume().await?;

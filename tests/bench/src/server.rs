@@ -1,9 +1,12 @@
 //! A process of another system, in a folder of its own; it ends with this value.
 
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use dnc_tests::cluster::secured::authority;
+use dnc_tls::{Files, Role};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use tokio::net::TcpStream;
@@ -13,11 +16,35 @@ use tokio::time::{Instant, sleep};
 const READY: Duration = Duration::from_secs(60);
 /// How long one may take to end when it is asked to.
 const END: Duration = Duration::from_secs(10);
+/// How long a certificate is valid.
+const DAY: Duration = Duration::from_secs(86_400);
 
 /// A running process.
 pub struct Server {
     name: &'static str,
+    /// Its name and version, such as `nginx 1.22.1`.
+    pub version: String,
     child: Child,
+}
+
+/// Writes a certificate for 127.0.0.1, its key and its CA into a directory.
+pub fn certificate(directory: &Path) -> Result<Files> {
+    let authority = authority(1)?;
+    let issued = authority.issue(Role::Router, "peer", &["127.0.0.1".into()], DAY)?;
+    let [cert, key, ca] = ["cert.pem", "key.pem", "ca.pem"].map(|name| directory.join(name));
+    for (path, text) in [(&cert, &*issued.cert), (&key, &*issued.key), (&ca, authority.pem())] {
+        std::fs::write(path, text).with_context(|| format!("write {}", path.display()))?;
+    }
+    Ok(Files { cert, key, ca })
+}
+
+/// The first version number that the program prints.
+fn version(name: &str, command: &Command) -> Result<String> {
+    let flag = if name == "nginx" { "-v" } else { "--version" };
+    let output = Command::new(command.get_program()).arg(flag).output()?;
+    let text = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
+    let number = text.split([' ', '=', '/', '\n']).find(|word| word.starts_with(|first: char| first.is_ascii_digit()));
+    Ok(format!("{name} {}", number.context("it prints no version")?))
 }
 
 // === impl Server ===
@@ -25,8 +52,10 @@ pub struct Server {
 impl Server {
     /// Starts it and waits until it listens on this port of loopback.
     pub async fn start(name: &'static str, mut command: Command, port: u16) -> Result<Self> {
+        let version =
+            version(name, &command).with_context(|| format!("run {name}; `tools/setup.sh --bench` installs it"))?;
         let child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
-        let mut server = Self { name, child: child.with_context(|| format!("start {name}"))? };
+        let mut server = Self { name, version, child: child.with_context(|| format!("start {name}"))? };
         let deadline = Instant::now() + READY;
         while TcpStream::connect(("127.0.0.1", port)).await.is_err() {
             if let Some(status) = server.child.try_wait()? {

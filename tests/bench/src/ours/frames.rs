@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use dnc_load::{Caller, Checked, Query, Tally, Window, dial};
+use dnc_proto::v1::Verdict;
 use dnc_shortcut::frame::{self, HEAD, Head, MAX_PAYLOAD, flag, kind};
 use dnc_shortcut::{framing, hpack};
 use dnc_tls::Protocol;
@@ -23,11 +24,32 @@ use crate::pipe::Pipe;
 /// Bytes of answers that a router is allowed at a time: twice at first, and again whenever as many have come.
 const ALLOWED: usize = 1 << 20;
 
+/// The gRPC method that is called, and with which numbers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Rpc {
+    /// `Check`; half of the numbers are listed.
+    Check,
+    /// `Check` of CLEAR numbers.
+    CheckClear,
+    /// `Gate` of CLEAR numbers. Any other number would also publish a violation event.
+    Gate,
+}
+
+/// The fields of a `GateResponse` that are verified.
+#[derive(Clone, PartialEq, Message)]
+struct GateResult {
+    #[prost(bool, tag = "1")]
+    passes: bool,
+    #[prost(message, optional, tag = "2")]
+    check: Option<Checked>,
+}
+
 /// A connection and the calls that are under way on it.
 ///
 /// It does not count what it may send: a few calls are far less than a router allows for, and one that allowed less would end the connection.
 struct Calls {
     pipe: Pipe,
+    rpc: Rpc,
     /// The headers of every call. None refers to an earlier one.
     block: Vec<u8>,
     headers: hpack::Decoder,
@@ -41,28 +63,43 @@ struct Call {
     stream: u32,
     asked: Query,
     begun: Instant,
-    answer: Option<Checked>,
+    answer: Option<Verdict>,
 }
 
 /// So many calls at a time on each connection.
 pub async fn ask(
     routers: &[SocketAddr],
     caller: &Caller,
+    rpc: Rpc,
     at_once: usize,
     drawn: &mut Drawn,
     length: Duration,
 ) -> Result<Rate> {
-    let all = routers.iter().cycle().take(CONNECTIONS * routers.len()).map(|router| Calls::open(*router, caller));
+    let all = routers.iter().cycle().take(CONNECTIONS * routers.len()).map(|router| Calls::open(*router, caller, rpc));
     let all = timeout(DEADLINE, try_join_all(all)).await.context("connect to the router")??;
     let (drawn, window) = (RefCell::new(drawn), measure::window(length));
-    let each = all.into_iter().map(|calls| calls.ask(at_once, || drawn.borrow_mut().one(), window));
+    let draw = if rpc == Rpc::Check { Drawn::one } else { Drawn::clear };
+    let each = all.into_iter().map(|calls| calls.ask(at_once, || draw(&mut drawn.borrow_mut()), window));
     Rate::of(window, timeout(length + DEADLINE, try_join_all(each)).await.context("wait for answers")??)
+}
+
+// === impl Rpc ===
+
+impl Rpc {
+    fn verdict(self, response: &[u8]) -> Result<Verdict> {
+        if self != Rpc::Gate {
+            return Ok(Checked::decode(response)?.verdict());
+        }
+        let GateResult { passes, check } = GateResult::decode(response)?;
+        ensure!(passes, "the gate stopped a call to a number that is not listed");
+        Ok(check.unwrap_or_default().verdict())
+    }
 }
 
 // === impl Calls ===
 
 impl Calls {
-    async fn open(router: SocketAddr, caller: &Caller) -> Result<Self> {
+    async fn open(router: SocketAddr, caller: &Caller, rpc: Rpc) -> Result<Self> {
         let mut pipe = Pipe::of(dial(&router.to_string(), caller.ca.as_ref(), Protocol::Grpc).await?);
         pipe.out.extend_from_slice(frame::PREFACE);
         Head::new(kind::SETTINGS, 0, 0, 0).write(&mut pipe.out);
@@ -71,7 +108,7 @@ impl Calls {
             (":method", "POST"),
             (":scheme", "http"),
             (":authority", "router"),
-            (":path", "/dnc.v1.CheckService/Check"),
+            (":path", if rpc == Rpc::Gate { "/dnc.v1.GateService/Gate" } else { "/dnc.v1.CheckService/Check" }),
             ("te", "trailers"),
             ("content-type", "application/grpc"),
         ];
@@ -79,7 +116,15 @@ impl Calls {
         for (name, value) in fields.into_iter().chain(key.as_deref().map(|key| ("authorization", key))) {
             hpack::write(&mut block, name.as_bytes(), value.as_bytes());
         }
-        Ok(Self { pipe, block, headers: hpack::Decoder::default(), next_stream: 1, under_way: Vec::new(), received: 0 })
+        Ok(Self {
+            pipe,
+            rpc,
+            block,
+            headers: hpack::Decoder::default(),
+            next_stream: 1,
+            under_way: Vec::new(),
+            received: 0,
+        })
     }
 
     async fn ask(mut self, at_once: usize, mut draw: impl FnMut() -> Query, window: Window) -> Result<Tally> {
@@ -117,7 +162,7 @@ impl Calls {
         match head.kind {
             kind::DATA => {
                 let at = call()?;
-                self.under_way[at].answer = Some(Checked::decode(framing::first(payload, MAX_PAYLOAD)?)?);
+                self.under_way[at].answer = Some(self.rpc.verdict(framing::first(payload, MAX_PAYLOAD)?)?);
                 self.received += head.length;
                 if self.received >= ALLOWED {
                     allow(&mut self.pipe.out, std::mem::take(&mut self.received));
@@ -131,7 +176,7 @@ impl Calls {
                 if head.ends_stream() {
                     let Call { asked, begun, answer, .. } = self.under_way.swap_remove(call()?);
                     let answer = answer.filter(|_| is_well).context("the router refused a call")?;
-                    tally.checked(begun, &[asked], [answer.verdict()].into_iter())?;
+                    tally.checked(begun, &[asked], [answer].into_iter())?;
                 }
             }
             kind::SETTINGS | kind::PING if !head.has(flag::ACK) => {

@@ -13,7 +13,7 @@ use dnc_proto::v1;
 use dnc_tests::process::Process;
 use dnc_tests::wait::until;
 
-use super::Ours;
+use super::{DEADLINE, Ours, rest};
 
 /// How long processes may take to end.
 const END: Duration = Duration::from_secs(60);
@@ -71,7 +71,7 @@ impl Ours {
         Ok(begun.elapsed())
     }
 
-    /// Has all records archived that wait, of which none may have been dropped; the processor time that this took.
+    /// Archives all pending audit records, and returns the CPU time that this took.
     pub async fn archive(&self) -> Result<Duration> {
         let before = self.busy()?;
         // A search archives first, and one of days without records does nothing else.
@@ -82,10 +82,16 @@ impl Ours {
         })
         .await?;
         let busy = self.busy()? - before;
-        let metrics = dnc_tests::http::get(self.cluster.routers[0].http, "/metrics").await?.text();
+        Ok(busy.routers + busy.nodes)
+    }
+
+    /// Fails unless the router has recorded checks and dropped no record.
+    pub async fn ensure_no_record_was_dropped(&self) -> Result<()> {
+        let metrics =
+            tokio::time::timeout(DEADLINE, rest::metrics(self.cluster.routers[0].http, &self.admin)).await??;
         let counts = |outcome| metrics.contains(&format!("dnc_audit_records_total{{outcome=\"{outcome}\"}}"));
         ensure!(counts("replicated") && !counts("dropped"), "not all checks were recorded");
-        Ok(busy.routers + busy.nodes)
+        Ok(())
     }
 
     /// What the nodes take, and what the router takes.

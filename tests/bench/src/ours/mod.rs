@@ -7,6 +7,7 @@ mod life;
 mod rest;
 
 pub use self::entries::{Bulk, By, Entries, Kind, timed};
+pub use self::frames::Rpc;
 pub use self::life::Taken;
 
 use std::cell::RefCell;
@@ -16,13 +17,14 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use dnc_load::{Caller, Client, Way};
 use dnc_proto::v1;
-use dnc_tests::cluster::{Cluster, Guarded, Loopback, Place, Places, Size, Victim};
-use dnc_tests::process::Role;
+use dnc_tests::cluster::{Audited, Cluster, Guarded, LOG_FILTER, Loopback, Place, Places, READY_LIMIT, Size, Victim};
+use dnc_tests::process::{Launch, Process, Role};
 use futures::future::join_all;
 
 use crate::drawn::Drawn;
 use crate::measure::{self, Rate};
-use crate::wire::Wire;
+use crate::setup::{Setup, Transport};
+use crate::wrk::{self, Endpoint};
 
 /// Replicas of each number, where there are as many nodes.
 const REPLICAS: usize = 3;
@@ -34,9 +36,11 @@ const STREAMS: usize = 16;
 const BULKS: usize = 2;
 /// How long an answer may take: longer than any does that is worth a figure.
 const DEADLINE: Duration = Duration::from_secs(10);
+/// Seconds between archiver rounds: short, so that archiving competes with the load.
+const ARCHIVE_INTERVAL_S: u32 = 1;
 
 /// How numbers are asked for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum How {
     /// `PackedCheck`, of so many numbers.
     Packed(usize),
@@ -44,12 +48,14 @@ pub enum How {
     Stream(usize),
     /// `Check`, so many at a time on each connection.
     Unary(usize),
-    /// The same, in frames that are written by hand.
-    Frames(usize),
+    /// Single calls by a minimal HTTP/2 client, this many in flight on each connection.
+    Frames(Rpc, usize),
     /// `Check`, one after the other.
     Idle,
     /// REST, of so many numbers.
     Json(usize),
+    /// Single REST requests by `wrk`, to the first router.
+    Wrk(Endpoint),
 }
 
 /// A running cluster with the numbers in it.
@@ -102,21 +108,45 @@ impl Ours {
         Ok(Self { cluster, admin: Caller::default(), dialer: Caller::default() })
     }
 
-    /// Starts one beside another that runs, and perhaps of another build: a meta voter, so many nodes, and a router.
-    pub async fn beside(nodes: usize, wire: Wire, binary: Option<&Path>) -> Result<Self> {
-        let mut places: Box<dyn Places> = match wire {
-            Wire::Clear => Box::new(Loopback),
-            Wire::Secured => Box::new(Guarded::new()?),
+    /// Starts a setup while another cluster runs. `binary` replaces the binary under test.
+    pub async fn beside(setup: Setup, binary: Option<&Path>) -> Result<Self> {
+        if setup.is_dev {
+            return Self::dev(binary).await;
+        }
+        let mut places: Box<dyn Places> = match (setup.transport, setup.has_audit_log) {
+            (Transport::Plaintext, false) => Box::new(Loopback),
+            (Transport::Plaintext, true) => Box::new(Audited(Loopback, ARCHIVE_INTERVAL_S)),
+            (Transport::Tls, false) => Box::new(Guarded::new()?),
+            (Transport::Tls, true) => Box::new(Audited(Guarded::new()?, ARCHIVE_INTERVAL_S)),
         };
-        let mut ours = Self::placed(Size { meta: 1, nodes, routers: 1 }, &mut *places, binary).await?;
-        if wire == Wire::Secured {
+        let mut ours = Self::placed(Size { meta: 1, nodes: setup.nodes, routers: 1 }, &mut *places, binary).await?;
+        if setup.transport == Transport::Tls {
             ours.admin = guard::admin(&ours.cluster)?;
             ours.dialer = guard::dialer(&ours.admin, &ours.client()?).await.context("make a key")?;
         }
         Ok(ours)
     }
 
-    /// The same of any size, in these places.
+    /// Starts `dnc dev` as the only process of a cluster, in the role of its router.
+    async fn dev(binary: Option<&Path>) -> Result<Self> {
+        let mut ours = Self::placed(Size { meta: 0, nodes: 0, routers: 0 }, &mut Loopback, binary).await?;
+        let (data, role) = (ours.cluster.folder().join("dev"), Role::Router);
+        let Place { grpc, http, around, .. } = Loopback.place(Victim { role, index: 0 }, &data)?;
+        let arguments = vec![
+            "dev".into(),
+            format!("--data-dir={}", data.display()),
+            format!("--grpc-listen={grpc}"),
+            format!("--http-listen={http}"),
+        ];
+        let (binary, log, log_filter) = (ours.cluster.binary().into(), data.with_extension("log"), LOG_FILTER.into());
+        let launch = Launch { role, index: 0, binary, arguments, grpc, http, data, log, log_filter, around };
+        ours.cluster.routers.push(Process::start(launch)?);
+        ours.cluster.wait_ready(READY_LIMIT).await?;
+        ours.cluster.wait_healthy().await?;
+        Ok(ours)
+    }
+
+    /// Starts a cluster of any size in these places, while another cluster runs.
     pub async fn placed(size: Size, places: &mut dyn Places, binary: Option<&Path>) -> Result<Self> {
         let mut places = Small { nodes: size.nodes, binary: binary.map(Path::to_path_buf), places };
         let cluster = Cluster::start_in_beside(size, &mut places).await?;
@@ -149,12 +179,16 @@ impl Ours {
             How::Packed(size) => (CONNECTIONS, BULKS, Way::Packed(size)),
             How::Stream(in_flight) => (STREAMS, 1, Way::Stream(in_flight)),
             How::Unary(at_once) => (CONNECTIONS, at_once, Way::Unary),
-            How::Frames(at_once) => {
+            How::Frames(rpc, at_once) => {
                 let routers: Vec<_> = self.cluster.routers.iter().map(|router| router.grpc).collect();
-                return frames::ask(&routers, &self.dialer, at_once, drawn, window).await;
+                return frames::ask(&routers, &self.dialer, rpc, at_once, drawn, window).await;
             }
             How::Idle => (1, 1, Way::Unary),
             How::Json(size) => return rest::ask(&routers, &self.dialer, size, drawn, window).await,
+            How::Wrk(endpoint) => {
+                let transport = if self.dialer.ca.is_some() { Transport::Tls } else { Transport::Plaintext };
+                return wrk::run(routers[0], transport, endpoint, self.dialer.key.as_deref(), drawn, window);
+            }
         };
         let mut clients = Vec::new();
         for at in 0..connections * routers.len() {

@@ -1,4 +1,4 @@
-//! Bulks over REST.
+//! A minimal HTTP/1.1 client: bulk checks and metrics.
 
 use std::cell::RefCell;
 use std::fmt::Write;
@@ -27,7 +27,7 @@ pub async fn ask(
     window: Duration,
 ) -> Result<Rate> {
     let (drawn, window) = (RefCell::new(drawn), measure::window(window));
-    let key = caller.key.as_ref().map(|key| format!("x-api-key: {key}\r\n")).unwrap_or_default();
+    let key = key_header(caller);
     let each = routers.iter().cycle().take(CONNECTIONS * routers.len()).map(|router| {
         let (mut tally, drawn, key) = (Tally::new(window), &drawn, &key);
         async move {
@@ -54,6 +54,18 @@ pub async fn ask(
         }
     });
     Rate::of(window, try_join_all(each).await?)
+}
+
+/// The metrics of a router.
+pub async fn metrics(router: SocketAddr, caller: &Caller) -> Result<String> {
+    let mut stream = dial(&router.to_string(), caller.ca.as_ref(), Protocol::Http).await?;
+    stream.write_all(format!("GET /metrics HTTP/1.1\r\nhost: router\r\n{}\r\n", key_header(caller)).as_bytes()).await?;
+    stream.flush().await?;
+    Ok(String::from_utf8_lossy(read_answer(&mut stream, &mut Vec::new()).await?).into_owned())
+}
+
+fn key_header(caller: &Caller) -> String {
+    caller.key.as_ref().map(|key| format!("x-api-key: {key}\r\n")).unwrap_or_default()
 }
 
 /// Writes a request; how many of its numbers are listed.

@@ -1,149 +1,82 @@
-//! From rounds to figures: medians, and what is compared with what.
+//! Reduces the rounds to medians and ratios.
 
-use std::fmt::Write;
+use std::collections::HashMap;
 
 use serde::Serialize;
 
-use super::thousands;
 use crate::measure::{Rate, median};
-use crate::rounds::Peer;
-use crate::wire::Wire;
+use crate::plan::{Cell, Load};
 
-/// The rounds of one work.
-pub struct Measured {
-    work: &'static str,
-    what: &'static str,
-    ours: Series,
-    /// Each that the cluster is compared with, by name.
-    peers: Vec<(&'static str, Series)>,
-}
+/// The result of each load in each round.
+pub type Samples = HashMap<Load, Vec<Rate>>;
 
-/// The rounds of one system in one work.
-#[derive(Default)]
-struct Series {
-    clear: Vec<Rate>,
-    secured: Vec<Rate>,
-}
-
-/// One work against one other system; without one, of the cluster alone.
+/// The result of one workload on one setup.
 #[derive(Serialize)]
-pub struct Row {
-    pub work: &'static str,
+pub struct Measurement {
+    pub workload: &'static str,
     #[serde(skip)]
-    pub what: &'static str,
-    pub peer_name: Option<&'static str>,
-    pub unit: &'static str,
+    pub title: &'static str,
+    pub setup: &'static str,
     #[serde(flatten)]
-    pub clear: Compared,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub secured: Option<Compared>,
-    /// What is left of the numbers a second once connections are secured.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub ours_secured_of_clear: Option<f64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub peer_secured_of_clear: Option<f64>,
+    pub medians: Medians,
+    pub comparisons: Vec<Comparison>,
 }
 
-/// Medians of the cluster, and of what it is compared with.
+/// The result of a reference load, and how the workload compares with it.
 #[derive(Serialize)]
-pub struct Compared {
-    pub ours: f64,
-    pub peer: Option<f64>,
-    pub ratio: Option<f64>,
-    pub ours_p50_us: f64,
-    pub ours_p99_us: f64,
-    pub peer_p50_us: Option<f64>,
-    pub peer_p99_us: Option<f64>,
+pub struct Comparison {
+    pub with: String,
+    #[serde(flatten)]
+    pub medians: Medians,
+    /// The median of the per-round ratios. The machine's speed changes less within a round than between rounds.
+    pub ratio: f64,
+    pub ratio_min: f64,
+    pub ratio_max: f64,
 }
 
-/// The median of the rounds' own ratios: within a round both were measured one after the other, on a machine as fast.
-fn ratio(these: &[Rate], those: &[Rate]) -> f64 {
-    median(these.iter().zip(those).map(|(this, that)| this.per_second / that.per_second))
+/// Medians over all rounds.
+#[derive(Serialize)]
+pub struct Medians {
+    pub numbers_per_second: f64,
+    pub p50_us: f64,
+    pub p99_us: f64,
 }
 
-// === impl Series ===
+// === impl Measurement ===
 
-impl Series {
-    fn of(&mut self, wire: Wire) -> &mut Vec<Rate> {
-        match wire {
-            Wire::Clear => &mut self.clear,
-            Wire::Secured => &mut self.secured,
-        }
-    }
-
-    fn secured_of_clear(&self) -> Option<f64> {
-        (!self.secured.is_empty()).then(|| ratio(&self.secured, &self.clear))
-    }
-
-    fn last(&self) -> String {
-        let shown = |rates: &[Rate]| rates.last().map(|rate| thousands(rate.per_second));
-        let clear = shown(&self.clear).unwrap_or_else(|| "-".into());
-        shown(&self.secured).map_or_else(|| clear.clone(), |secured| format!("{clear} (secured {secured})"))
-    }
-}
-
-// === impl Measured ===
-
-impl Measured {
-    /// Nothing measured yet.
-    pub fn new(work: &'static str, what: &'static str, peers: &[Peer]) -> Self {
-        let peers = peers.iter().map(|peer| (peer.name, Series::default())).collect();
-        Self { work, what, ours: Series::default(), peers }
-    }
-
-    /// Adds a round of the cluster, or else of one that it is compared with.
-    pub fn add(&mut self, peer: Option<usize>, wire: Wire, rate: Rate) {
-        let series = peer.map_or(&mut self.ours, |at| &mut self.peers[at].1);
-        series.of(wire).push(rate);
-    }
-
-    /// The last round, in a line.
-    pub fn last(&self) -> String {
-        let mut text = format!("{} {}", self.work, self.ours.last());
-        for (name, series) in &self.peers {
-            write!(text, ", {name} {}", series.last()).expect("a string takes all");
-        }
-        text
-    }
-
-    /// Its figures.
-    pub fn rows(&self) -> Vec<Row> {
-        let row = |peer: Option<&(&'static str, Series)>| {
-            let (peer_name, peer) = (peer.map(|(name, _)| *name), peer.map(|(_, series)| series));
-            let secured = || Compared::of(&self.ours.secured, peer.map(|peer| &*peer.secured));
-            Row {
-                work: self.work,
-                what: self.what,
-                peer_name,
-                unit: "numbers/s",
-                clear: Compared::of(&self.ours.clear, peer.map(|peer| &*peer.clear)),
-                secured: (!self.ours.secured.is_empty()).then(secured),
-                ours_secured_of_clear: self.ours.secured_of_clear(),
-                peer_secured_of_clear: peer.and_then(Series::secured_of_clear),
+impl Measurement {
+    /// Summarizes the rounds of a cell.
+    pub fn of(cell: &Cell, samples: &Samples) -> Self {
+        let own = &samples[&cell.load];
+        let compare = |(name, load): &(String, Load)| {
+            let ratios = || own.iter().zip(&samples[load]).map(|(own, other)| own.per_second / other.per_second);
+            Comparison {
+                with: name.clone(),
+                medians: Medians::of(&samples[load]),
+                ratio: median(ratios()),
+                ratio_min: ratios().fold(f64::INFINITY, f64::min),
+                ratio_max: ratios().fold(0.0, f64::max),
             }
         };
-        let rows: Vec<Row> =
-            self.peers.iter().filter(|(_, peer)| !peer.clear.is_empty()).map(|peer| row(Some(peer))).collect();
-        if rows.is_empty() { vec![row(None)] } else { rows }
+        Self {
+            workload: cell.workload.name,
+            title: cell.workload.title,
+            setup: cell.setup.name,
+            medians: Medians::of(own),
+            comparisons: cell.references.iter().map(compare).collect(),
+        }
     }
 }
 
-// === impl Compared ===
+// === impl Medians ===
 
-impl Compared {
-    fn of(ours: &[Rate], peer: Option<&[Rate]>) -> Self {
-        let of = |rates: &[Rate], what: fn(&Rate) -> f64| median(rates.iter().map(what));
-        let peer = peer.filter(|rates| !rates.is_empty());
-        let all = of(ours, |rate| rate.per_second);
-        let others = peer.map(|rates| of(rates, |rate| rate.per_second));
+impl Medians {
+    fn of(rates: &[Rate]) -> Self {
+        let of = |field: fn(&Rate) -> f64| median(rates.iter().map(field));
         Self {
-            ours: all,
-            peer: others,
-            ratio: peer.map(|rates| ratio(ours, rates)),
-            ours_p50_us: of(ours, |rate| rate.p50_us),
-            ours_p99_us: of(ours, |rate| rate.p99_us),
-            peer_p50_us: peer.map(|rates| of(rates, |rate| rate.p50_us)),
-            peer_p99_us: peer.map(|rates| of(rates, |rate| rate.p99_us)),
+            numbers_per_second: of(|rate| rate.per_second),
+            p50_us: of(|rate| rate.p50_us),
+            p99_us: of(|rate| rate.p99_us),
         }
     }
 }
@@ -151,34 +84,22 @@ impl Compared {
 #[cfg(test)]
 pub mod tests {
     use super::*;
+    use crate::plan::{loads, tests::planned};
 
-    /// A work that was measured against another system in three rounds, of which these are the numbers a second.
-    pub fn measured(ours: [&[f64]; 2], other: [&[f64]; 2]) -> Measured {
-        let mut measured = Measured { work: "w", what: "what", ours: Series::default(), peers: Vec::new() };
-        measured.peers.push(("other", Series::default()));
-        for (peer, rounds) in [(None, ours), (Some(0), other)] {
-            for (wire, rates) in [Wire::Clear, Wire::Secured].into_iter().zip(rounds) {
-                let rates = rates.iter().map(|rate| Rate { per_second: *rate, all: 0, p50_us: 1.0, p99_us: 2.0 });
-                rates.for_each(|rate| measured.add(peer, wire, rate));
-            }
-        }
-        measured
+    /// The results of a command line, given the rates of each of its loads in each round.
+    pub fn measured(flags: &str, rates: &[&[f64]]) -> Vec<Measurement> {
+        let cells = planned(flags).unwrap();
+        let rate = |per_second: &f64| Rate { per_second: *per_second, all: 0, p50_us: 1.0, p99_us: 2_000.0 };
+        let rounds = rates.iter().map(|rounds| rounds.iter().map(rate).collect());
+        let samples = loads(&cells).into_iter().zip(rounds).collect();
+        cells.iter().map(|cell| Measurement::of(cell, &samples)).collect()
     }
 
     #[test]
-    fn figures_are_medians_and_ratios_go_by_rounds() {
-        let rows = measured([&[30.0, 10.0, 20.0], &[]], [&[10.0, 2.0, 15.0], &[]]).rows();
-        let clear = &rows[0].clear;
-        assert_eq!((clear.ours, clear.peer, clear.ratio), (20.0, Some(10.0), Some(3.0)));
-        assert!(rows[0].secured.is_none() && rows[0].ours_secured_of_clear.is_none());
-        assert_eq!(measured([&[30.0], &[]], [&[], &[]]).rows()[0].clear.ratio, None);
-    }
-
-    #[test]
-    fn what_securing_costs_is_told_by_rounds_since_the_machine_changes_between_them() {
-        // Twice as fast in the second round, and half as fast in the third.
-        let rows = measured([&[10.0, 20.0, 5.0], &[8.0, 16.0, 4.0]], [&[10.0, 20.0, 5.0], &[5.0, 10.0, 2.5]]).rows();
-        assert_eq!((rows[0].ours_secured_of_clear, rows[0].peer_secured_of_clear), (Some(0.8), Some(0.5)));
-        assert_eq!(rows[0].secured.as_ref().and_then(|secured| secured.ratio), Some(1.6));
+    fn rates_are_medians_and_ratios_are_taken_within_each_round() {
+        let result = &measured("--only rest_check", &[&[30.0, 10.0, 20.0], &[10.0, 2.0, 16.0]])[0];
+        let nginx = &result.comparisons[0];
+        assert_eq!((result.medians.numbers_per_second, nginx.medians.numbers_per_second), (20.0, 10.0));
+        assert_eq!((nginx.ratio_min, nginx.ratio, nginx.ratio_max), (1.25, 3.0, 5.0));
     }
 }

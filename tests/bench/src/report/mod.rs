@@ -10,38 +10,27 @@ use std::process::Command;
 use anyhow::{Context, Result};
 use serde::Serialize;
 
-pub use self::measured::Measured;
-use self::measured::Row;
+use self::measured::Measurement;
+pub use self::measured::Samples;
 use crate::args::Args;
+use crate::plan::Cell;
+use crate::setup::Setup;
 
 /// The section of documents between `<!-- bench-compare -->` and `<!-- /bench-compare -->`.
 const SECTION: &str = "bench-compare";
 
-/// What the numbers take in each system, bytes.
-#[derive(Clone, Copy, Debug, Default, Serialize)]
-pub struct Memory {
-    /// Resident memory of all processes of the cluster.
-    pub ours: u64,
-    /// One set in Redis.
-    pub redis: u64,
-    /// Sets of one block each in Redis.
-    pub redis_small_sets: u64,
-    /// The table and its index in PostgreSQL.
-    pub postgres: u64,
-}
-
-/// What was measured, of what and on what.
-#[derive(Default, Serialize)]
+/// The results of a comparison, and its conditions.
+#[derive(Serialize)]
 struct Figures {
-    rows: Vec<Row>,
-    memory_bytes: Memory,
+    setups: Vec<Setup>,
+    results: Vec<Measurement>,
+    memory_bytes: Vec<(String, u64)>,
     machine: String,
     note: String,
     date: String,
     commit: String,
     versions: Vec<String>,
     numbers: u64,
-    nodes: u32,
     rounds: u32,
     seconds: f64,
 }
@@ -53,17 +42,26 @@ pub fn say(what: impl Display) {
 }
 
 /// Prints the table, and writes the files that were asked for.
-pub fn write(args: &Args, measured: &[Measured], memory: &Memory) -> Result<()> {
+pub fn write(
+    args: &Args,
+    cells: &[Cell],
+    samples: &Samples,
+    memory: &[(String, u64)],
+    versions: &[String],
+) -> Result<()> {
     let figures = Figures {
-        rows: measured.iter().flat_map(Measured::rows).collect(),
-        memory_bytes: *memory,
+        setups: Setup::selected(args)
+            .into_iter()
+            .filter(|setup| cells.iter().any(|cell| cell.setup == *setup))
+            .collect(),
+        results: cells.iter().map(|cell| Measurement::of(cell, samples)).collect(),
+        memory_bytes: memory.to_vec(),
         machine: machine(),
         note: args.note.clone(),
         date: dnc_tests::numbers::today().to_string(),
         commit: build(),
-        versions: versions(),
+        versions: versions.to_vec(),
         numbers: args.numbers,
-        nodes: args.nodes,
         rounds: args.rounds,
         seconds: args.seconds,
     };
@@ -145,16 +143,6 @@ fn commit() -> String {
         Some(commit) => commit,
         None => "unknown".into(),
     }
-}
-
-fn versions() -> Vec<String> {
-    let redis = said("redis-server", &["--version"])
-        .and_then(|text| Some(text.split("v=").nth(1)?.split(' ').next()?.to_owned()));
-    let postgres = said("psql", &["--version"]).and_then(|text| Some(text.split(' ').nth(2)?.to_owned()));
-    [("Redis", redis), ("PostgreSQL", postgres)]
-        .into_iter()
-        .map(|(name, version)| format!("{name} {}", version.unwrap_or_else(|| "not there".into())))
-        .collect()
 }
 
 fn said(program: &str, arguments: &[&str]) -> Option<String> {

@@ -1,0 +1,127 @@
+//! The plan of a comparison: the cells of the table, and the loads that must be measured to fill them.
+
+use anyhow::{Result, ensure};
+
+use crate::args::Args;
+use crate::ours::How;
+use crate::setup::{Setup, Transport};
+use crate::workloads::{Peer, WORKLOADS, Workload};
+use crate::{postgres, redis};
+
+/// Which `dnc` binary a cluster runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Build {
+    /// The binary under test.
+    Tested,
+    /// The binary that `--against` names.
+    Other,
+}
+
+/// One load on one server. Each round measures it once, however many cells use it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Load {
+    Cluster(Setup, Build, How),
+    Redis(redis::Flavor, redis::How, Transport),
+    Postgres(postgres::How),
+    Nginx(Transport),
+}
+
+/// One workload on one setup.
+pub struct Cell {
+    pub workload: &'static Workload,
+    pub setup: Setup,
+    pub load: Load,
+    /// The loads that it is compared with, by name.
+    pub references: Vec<(String, Load)>,
+}
+
+/// The cells that the command line selects, row by row.
+pub fn cells(args: &Args) -> Result<Vec<Cell>> {
+    let names: Vec<&str> = WORKLOADS.iter().map(|workload| workload.name).collect();
+    for name in &args.only {
+        ensure!(names.contains(&name.as_str()), "--only: unknown workload {name:?}; choose from {}", names.join(", "));
+    }
+    let (setups, mut cells) = (Setup::selected(args), Vec::new());
+    for workload in &WORKLOADS {
+        let uses_wrk = matches!(workload.how, How::Wrk(_));
+        let by_default = args.only.is_empty() && !(uses_wrk && args.alone);
+        if by_default || args.only.iter().any(|name| name == workload.name) {
+            let applicable = setups.iter().filter(|setup| uses_wrk || !setup.is_dev);
+            cells.extend(applicable.map(|setup| cell(args, workload, *setup, setups[0])));
+        }
+    }
+    Ok(cells)
+}
+
+/// The loads of one round, each next to those that it is compared with.
+pub fn loads(cells: &[Cell]) -> Vec<Load> {
+    let mut loads = Vec::new();
+    for cell in cells {
+        for load in std::iter::once(cell.load).chain(cell.references.iter().map(|(_, load)| *load)) {
+            if !loads.contains(&load) {
+                loads.push(load);
+            }
+        }
+    }
+    loads
+}
+
+fn cell(args: &Args, workload: &'static Workload, setup: Setup, baseline: Setup) -> Cell {
+    let with_servers = !args.alone && args.against.is_none();
+    let peers = workload.peers.iter().filter(|peer| with_servers || matches!(peer, Peer::Cluster(..)));
+    let load_of = |peer: Peer| match peer {
+        Peer::Redis(flavor, how) => Load::Redis(flavor, how, setup.transport),
+        Peer::Postgres(how) => Load::Postgres(how),
+        Peer::Nginx => Load::Nginx(setup.transport),
+        Peer::Cluster(_, how) => Load::Cluster(setup, Build::Tested, how),
+    };
+    let mut references: Vec<_> = peers.map(|peer| (peer.name(), load_of(*peer))).collect();
+    if args.against.is_some() {
+        references.push(("the other build".into(), Load::Cluster(setup, Build::Other, workload.how)));
+    }
+    if setup != baseline {
+        references.push((baseline.name.into(), Load::Cluster(baseline, Build::Tested, workload.how)));
+    }
+    Cell { workload, setup, load: Load::Cluster(setup, Build::Tested, workload.how), references }
+}
+
+#[cfg(test)]
+pub mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    /// The cells of a command line.
+    pub fn planned(flags: &str) -> Result<Vec<Cell>> {
+        cells(&Args::try_parse_from(format!("dnc-bench {flags}").split(' '))?)
+    }
+
+    #[test]
+    fn a_peer_uses_the_transport_of_the_setup_and_is_measured_once_a_round() {
+        let cells = planned("--production --dev --only rest_check,rest_gate").unwrap();
+        let peers: Vec<_> = loads(&cells).into_iter().filter(|load| !matches!(load, Load::Cluster(..))).collect();
+        assert_eq!(peers, [Load::Nginx(Transport::Plaintext), Load::Nginx(Transport::Tls)]);
+        assert_eq!((cells[1].setup.name, cells[1].references[0].1), ("production", Load::Nginx(Transport::Tls)));
+    }
+
+    #[test]
+    fn another_build_is_compared_in_every_cell_and_replaces_the_other_servers() {
+        let cells = planned("--production --dev --against old").unwrap();
+        assert!(loads(&cells).iter().all(|load| matches!(load, Load::Cluster(..))));
+        for cell in cells {
+            let other = Load::Cluster(cell.setup, Build::Other, cell.workload.how);
+            assert!(cell.references.iter().any(|(_, load)| *load == other), "{}", cell.workload.name);
+        }
+    }
+
+    #[test]
+    fn alone_needs_wrk_only_for_a_workload_that_is_named() {
+        let uses_wrk = |flags| planned(flags).unwrap().iter().any(|cell| matches!(cell.workload.how, How::Wrk(_)));
+        assert!(!uses_wrk("--alone") && uses_wrk("--alone --only rest_gate"));
+    }
+
+    #[test]
+    fn a_mistyped_workload_is_an_error() {
+        assert!(planned("--only stream,rest").is_err());
+    }
+}
