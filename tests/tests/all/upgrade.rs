@@ -9,6 +9,7 @@ use anyhow::{Context, Result, ensure};
 use dnc_tests::binary::dnc;
 use dnc_tests::cluster::{Audited, Cluster, Loopback, Place, Places, Size, Victim};
 use dnc_tests::numbers::Numbers;
+use dnc_tests::process::Role;
 use dnc_tests::released::{answers, fill, operations, releases};
 use dnc_tests::wait::until;
 use dnc_tests::workload::{Load, Routers, Workload};
@@ -23,7 +24,13 @@ struct Program(PathBuf);
 
 impl Places for Program {
     fn place(&mut self, process: Victim, data: &Path) -> Result<Place> {
-        Loopback.place(process, data)
+        let mut place = Loopback.place(process, data)?;
+        if process.role == Role::Router {
+            // Webhooks need a key for their secrets, and the test's receiver is on loopback.
+            let settings = [("DNC_SECRET_KEY", "05".repeat(32)), ("DNC_EVENTS__PRIVATE_TARGETS", "127.0.0.0/8".into())];
+            place.around.variables.extend(settings.map(|(name, value)| (name.to_owned(), value)));
+        }
+        Ok(place)
     }
 
     fn binary(&self) -> Result<PathBuf> {
