@@ -4,7 +4,7 @@ use std::backtrace::{Backtrace, BacktraceStatus};
 use std::io::{self, Write};
 use std::{panic, thread};
 
-use dnc_read::privacy::masked;
+use dnc_core::privacy::masked;
 
 /// Has panics of this process reported in the usual form, but for runs of digits.
 pub fn mask_numbers() {

@@ -29,19 +29,9 @@ pub const SERVER: &str = "info,openraft=error,openraft::raft=off,openraft::core:
 pub const DEV: &str =
     "warn,openraft=error,openraft::raft=off,openraft::core::heartbeat=off,h2=error,dnc_meta_client::follow=error";
 /// Whose spans are traced, whatever is logged: our own, not those of the libraries below.
-const TRACED: [&str; 9] = [
-    "dnc_router",
-    ROUTERS[0],
-    ROUTERS[1],
-    ROUTERS[2],
-    ROUTERS[3],
-    "dnc_node",
-    "dnc_meta",
-    "dnc_meta_client",
-    "dnc_consensus",
-];
+const TRACED: [&str; 5] = ["dnc_router", "dnc_node", "dnc_meta", "dnc_meta_client", "dnc_consensus"];
 /// The crates that `dnc_router` is made of. Who names it in a filter means them too.
-const ROUTERS: [&str; 4] = ["dnc_read", "dnc_lists", "dnc_optouts", "dnc_admin"];
+const ROUTERS: [&str; 6] = ["dnc_read", "dnc_cluster", "dnc_clock", "dnc_lists", "dnc_optouts", "dnc_admin"];
 /// How long one export of traces may take.
 const EXPORT_LIMIT: Duration = Duration::from_secs(3);
 /// How long the last traces may take when the process ends: within the shutdown's own limit.
@@ -106,7 +96,8 @@ pub fn start(options: Options) -> Result<Telemetry> {
 /// Spans down to debug: a check's costs too much to be made where nobody looks. What is logged in them from info on.
 fn is_traced(of: &Metadata<'_>) -> bool {
     let level = if of.is_span() { Level::DEBUG } else { Level::INFO };
-    *of.level() <= level && of.target().split("::").next().is_some_and(|of| TRACED.contains(&of))
+    *of.level() <= level
+        && of.target().split("::").next().is_some_and(|of| TRACED.contains(&of) || ROUTERS.contains(&of))
 }
 
 fn exporter(endpoint: &str, service: &'static str, instance: String) -> Result<SdkTracerProvider> {
@@ -162,7 +153,10 @@ mod tests {
     fn a_filter_for_the_router_holds_for_all_that_it_is_made_of() {
         assert_eq!(with_crates("info,dnc_node=debug"), "info,dnc_node=debug");
         let whole = with_crates("info, dnc_router=debug");
-        assert_eq!(whole, "dnc_read=debug,dnc_lists=debug,dnc_optouts=debug,dnc_admin=debug,info, dnc_router=debug");
+        assert_eq!(
+            whole,
+            "dnc_read=debug,dnc_cluster=debug,dnc_clock=debug,dnc_lists=debug,dnc_optouts=debug,dnc_admin=debug,info, dnc_router=debug"
+        );
         assert_eq!(with_crates("dnc_router::api=debug"), "dnc_router::api=debug");
     }
 

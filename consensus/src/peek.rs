@@ -10,11 +10,6 @@ use crate::error::StoreError;
 use crate::store::Store;
 
 impl Store {
-    /// Whether there is a store in this folder, by the file that RocksDB writes last when it makes one.
-    pub fn is_in(folder: &Path) -> bool {
-        folder.join("CURRENT").exists()
-    }
-
     /// The values of these keys as [`Self::local_get`] would give them. Takes as long as reading the write-ahead log. Blocks.
     pub fn peek<const N: usize>(folder: &Path, keys: [&[u8]; N]) -> Result<[Option<Vec<u8>>; N], StoreError> {
         let failed = |source| StoreError::Open { path: folder.to_owned(), source };
@@ -47,14 +42,12 @@ mod tests {
     #[test]
     fn a_peek_finds_what_was_written_and_changes_no_file() {
         let folder = tempfile::tempdir().expect("folder");
-        assert!(!Store::is_in(folder.path()));
         let store = Store::open(folder.path(), StoreOptions::default()).expect("open");
         store.local_put_sync(b"id", b"7").expect("put");
         let peek = || Store::peek(folder.path(), [b"id", b"no"]).expect("peek");
         assert_eq!(peek(), [Some(b"7".to_vec()), None], "while it is open");
         drop(store);
         let before = files(folder.path());
-        assert!(Store::is_in(folder.path()));
         assert_eq!(peek(), [Some(b"7".to_vec()), None]);
         assert_eq!(files(folder.path()), before);
     }

@@ -1,16 +1,13 @@
-//! The hot paths of a check and of a load: parsing a number, evaluating rules, looking into a block, reading a list,
+//! The hot paths of a check and of a load: parsing a number, evaluating rules, looking into a block,
 //! building blocks.
 
 #![allow(missing_docs, clippy::unwrap_used, reason = "a bench, not an interface")]
 
-use std::convert::Infallible;
 use std::hint::black_box;
-use std::io::Cursor;
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use dnc_core::block::{Block, BlockBuilder, BlockSetBuilder};
 use dnc_core::ids::{RequestId, TenantId};
-use dnc_core::listfile::{self, Entry, Options};
 use dnc_core::number::PhoneNumber;
 use dnc_core::rule::{Pattern, Rule, RuleSet};
 
@@ -53,42 +50,6 @@ fn contains(c: &mut Criterion) {
             });
         });
     }
-    group.finish();
-}
-
-/// Half of an area code's numbers, in order, as the national registry writes them.
-fn flat_list() -> Vec<u8> {
-    (0..5_000_000_u32).flat_map(|n| format!("201,{:07}\n", n * 2).into_bytes()).collect()
-}
-
-fn read(c: &mut Criterion) {
-    let list = flat_list();
-    let mut group = c.benchmark_group("read");
-    group.sample_size(10).throughput(Throughput::Elements(5_000_000));
-    let count_all = |name: &str| {
-        let mut sum = 0_u64;
-        let mut sink = |entry: Entry| -> Result<(), Infallible> {
-            if let Entry::Number(number) = entry {
-                sum = sum.wrapping_add(number.to_u64());
-            }
-            Ok(())
-        };
-        let read = listfile::read(name, Cursor::new(&list), &Options::default(), &mut sink, &mut |_| {});
-        (read.unwrap().numbers, sum)
-    };
-    group.bench_function("flat lines", |b| b.iter(|| count_all("list.txt")));
-    group.bench_function("flat lines, area checked", |b| b.iter(|| count_all("2026-11-9_201_a.txt")));
-    group.bench_function("flat lines into blocks", |b| {
-        b.iter(|| {
-            let mut builder = BlockSetBuilder::new();
-            let mut sink = |entry| match entry {
-                Entry::Number(number) => builder.insert(number),
-                Entry::Change(_) => unreachable!("a full list"),
-            };
-            listfile::read("list.txt", Cursor::new(&list), &Options::default(), &mut sink, &mut |_| {}).unwrap();
-            builder.into_sorted().len()
-        });
-    });
     group.finish();
 }
 
@@ -156,5 +117,5 @@ fn evaluate_rules(c: &mut Criterion) {
     group.finish();
 }
 
-criterion_group!(benches, parse, evaluate_rules, contains, read, build);
+criterion_group!(benches, parse, evaluate_rules, contains, build);
 criterion_main!(benches);

@@ -164,7 +164,7 @@ pub(crate) const fn country_code_of(leading: u16) -> u16 {
 }
 
 /// Whether some country could have this calling code: 1, or what [`country_code_of`] can give.
-pub(crate) const fn is_country_code(code: u16) -> bool {
+pub const fn is_country_code(code: u16) -> bool {
     match code {
         1 | 7 => true,
         20..=99 => country_code_of(code * 10) == code,

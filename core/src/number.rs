@@ -213,6 +213,7 @@ impl PhoneNumber {
     /// For country 1 the caller has counted ten digits, leading zeros included; every value below 10^10 is kept,
     /// whether such a number can be dialled or not. For other countries the digits are appended to the code, so a
     /// national number that begins with 0 cannot be given this way.
+    #[inline]
     pub fn from_national(digits: u64, country_code: u16) -> Result<Self, NumberError> {
         if country_code == 1 {
             return match digits {
@@ -293,7 +294,8 @@ impl PhoneNumber {
     }
 
     /// `value` has `count` digits, leading zeros counted, and begins with a country code.
-    pub(crate) fn from_international(value: u64, count: u32, strict: bool) -> Result<Self, NumberError> {
+    #[inline]
+    pub fn from_international(value: u64, count: u32, strict: bool) -> Result<Self, NumberError> {
         if count > MAX_DIGITS {
             return Err(NumberError::TooManyDigits);
         }
@@ -391,7 +393,8 @@ const ZERO_BELONGS: [u64; 7] = [39, 225, 229, 241, 242, 378, 379];
 
 /// Whether a 0 follows the country code that is a trunk prefix someone left in: everywhere but in a few countries it is
 /// not dialled from abroad, and a list holds the number without it.
-pub(crate) fn has_trunk_prefix(value: u64) -> bool {
+#[inline]
+pub fn has_trunk_prefix(value: u64) -> bool {
     let mut leading = value;
     while leading >= 10_000 {
         leading /= 10;

@@ -12,7 +12,7 @@ const EXTENSIONS: [&str; 6] = ["extension", "extn", "ext", "x", "#", ",,"];
 
 /// The text with the usual characters in the place of those that look like them, and without those that nobody sees.
 /// `None` if it holds others.
-pub(crate) fn plain(text: &str) -> Option<String> {
+pub fn plain(text: &str) -> Option<String> {
     let mut plain = String::with_capacity(text.len());
     for c in text.chars() {
         let usual = match c {
@@ -38,7 +38,7 @@ pub(crate) fn plain(text: &str) -> Option<String> {
 /// Whether the dot at this place makes a decimal number of the digits in front of it, as in `201555012.0`. Read as a
 /// separator, it would make another number.
 #[inline]
-pub(crate) fn is_decimal_point(text: &[u8], at: usize) -> bool {
+pub fn is_decimal_point(text: &[u8], at: usize) -> bool {
     match &text[at + 1..] {
         b"0" => true,
         b"00" => text[..at].iter().all(|byte| byte.is_ascii_digit() || *byte == b'+'),
@@ -47,7 +47,7 @@ pub(crate) fn is_decimal_point(text: &[u8], at: usize) -> bool {
 }
 
 /// The text without what spreadsheets and links write around a number: `'2015550123`, `="2015550123"`, `tel:`.
-pub(crate) fn unwrapped(text: &str) -> &str {
+pub fn unwrapped(text: &str) -> &str {
     let mut text = text.trim();
     loop {
         let inner = text.trim_matches(['\'', '"']).trim_end_matches([',', ';']).trim();
@@ -62,7 +62,7 @@ pub(crate) fn unwrapped(text: &str) -> &str {
 }
 
 /// What stands in front of an extension: `201-555-0123` of `201-555-0123 ext. 45`. `None` if there is none.
-pub(crate) fn without_extension(text: &str) -> Option<&str> {
+pub fn without_extension(text: &str) -> Option<&str> {
     let text = text.trim_end_matches([' ', ')']);
     let front = text.trim_end_matches(|c: char| c.is_ascii_digit());
     if !(1..=MAX_EXTENSION).contains(&(text.len() - front.len())) {
@@ -78,7 +78,7 @@ pub(crate) fn without_extension(text: &str) -> Option<&str> {
 }
 
 /// Whether a spreadsheet has written a number in its short form, `2.01556E+09`: the last digits are gone.
-pub(crate) fn is_shortened(text: &str) -> bool {
+pub fn is_shortened(text: &str) -> bool {
     let Some((number, exponent)) = text.trim().split_once(['e', 'E']) else { return false };
     let exponent = exponent.trim_start_matches(['+', '-']);
     let is_decimal =
@@ -87,7 +87,7 @@ pub(crate) fn is_shortened(text: &str) -> bool {
 }
 
 /// The digits of a number in its short form, if that has lost none of them: `2015550123` of `2.015550123E+09`.
-pub(crate) fn written_out(text: &str) -> Option<String> {
+pub fn written_out(text: &str) -> Option<String> {
     let (number, exponent) = text.split_once(['e', 'E'])?;
     let (first, rest) = number.split_once('.')?;
     let is_whole = first.len() == 1 && exponent.trim_start_matches('+').parse() == Ok(rest.len());
@@ -96,7 +96,7 @@ pub(crate) fn written_out(text: &str) -> Option<String> {
 }
 
 /// Whether a text stands for many numbers: `202XXXXXXX`, `202-555-****`.
-pub(crate) fn is_pattern(text: &str) -> bool {
+pub fn is_pattern(text: &str) -> bool {
     let is_wild = |byte: &u8| matches!(byte, b'x' | b'X' | b'*' | b'?');
     let is_part = |byte: u8| is_wild(&byte) || byte.is_ascii_digit() || b" +-./()".contains(&byte);
     text.bytes().all(is_part)

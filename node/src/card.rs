@@ -8,7 +8,7 @@ use std::io::{self, ErrorKind, Write};
 use std::path::Path;
 
 use dnc_core::codec::{self, Stored};
-use dnc_meta::owner::{NODE_CARD as CARD, PROTECTED};
+use dnc_data_dir::{NODE_CARD as CARD, PROTECTED};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 

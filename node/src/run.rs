@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use dnc_consensus::{ClusterId, Disk, DiskOptions, Host, Store};
 use dnc_core::ids::NodeId;
-use dnc_meta::owner::{self, Owner};
+use dnc_data_dir::Owner;
 use dnc_meta_client::{CatalogCache, MetaClient, heavily};
 use dnc_tls::Tls;
 use futures::future::BoxFuture;
@@ -202,7 +202,7 @@ impl Life<'_> {
         if asked_to_stop.run_until_cancelled(self.settle(&card, &meta)).await.transpose()?.is_none() {
             return Ok(End::Stopped);
         }
-        heavily(|| owner::write(&options.data_dir, Owner::Node(Some(node)), ClusterId(cluster)));
+        heavily(|| dnc_data_dir::write(&options.data_dir, Owner::Node(Some(node)), ClusterId(cluster)));
 
         let host = Host::new(
             store.clone(),

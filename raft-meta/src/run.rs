@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use dnc_consensus::{Disk, Group, GroupId, Host, NodeId, Peers, Role, Store};
 use dnc_core::catalog::Founding;
+use dnc_data_dir::Owner;
 use dnc_meta_client::nodes;
 use dnc_tls::{Peer, Port, Role as TlsRole, Tls};
 use futures::future::BoxFuture;
@@ -25,7 +26,6 @@ use crate::feature_level;
 use crate::issuer::{Issuer, IssuerService};
 use crate::machine::CatalogMachine;
 use crate::options::{Options, Voter};
-use crate::owner::{self, Owner};
 use crate::published_catalog::PublishedCatalog;
 use crate::rebalancer;
 use crate::reconcile::{self, LocalVoter};
@@ -292,7 +292,7 @@ impl Voting<'_> {
         let joined = self.recall_or_settle(store, kept).await?;
         let (folder, voter, cluster) =
             (self.options.data_dir.clone(), Owner::Voter(self.options.id), joined.bootstrap.cluster_id());
-        spawn_blocking(move || owner::write(&folder, voter, cluster)).await.ok();
+        spawn_blocking(move || dnc_data_dir::write(&folder, voter, cluster)).await.ok();
         Ok(joined)
     }
 

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_audit::Asked;
+use dnc_core::failure::MAX_ID_BYTES;
+use dnc_core::failure::{Failure, Invalid, Kind};
 use dnc_core::ids::TenantId;
 use dnc_core::log_key::LogKey;
+use dnc_core::privacy::masked;
 use dnc_core::tenant::{DEFAULT_TENANT, DEFAULT_TENANT_ID};
 use dnc_core::verdict::Asker;
 use dnc_meta_client::Known;
-use dnc_read::failure::MAX_ID_BYTES;
-use dnc_read::failure::{Failure, Invalid, Kind};
-use dnc_read::privacy::masked;
 use tokio::time::Instant;
 use tonic::metadata::MetadataMap;
 use uuid::Uuid;

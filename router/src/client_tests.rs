@@ -7,12 +7,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use dnc_client::{CaFile, Client, Error};
+use dnc_cluster::testing::{Fake, clear, listed, number};
 use dnc_core::command::ShardCommand;
 use dnc_core::registry::RegistryKind;
 use dnc_proto::v1;
 use dnc_proto::v1::check_service_client::CheckServiceClient;
 use dnc_proto::v1::tenant_service_client::TenantServiceClient;
-use dnc_read::testing::{Fake, clear, listed, number};
 use futures::StreamExt;
 use hyper_util::rt::TokioIo;
 use tokio::net::{TcpListener, TcpStream};

@@ -1,7 +1,7 @@
 //! Failures as gRPC tells them, for the doors and for what refuses a call before them.
 
+use dnc_core::failure::{Failure, Kind, millis};
 use dnc_proto::{PUSHBACK_KEY, REQUEST_ID_KEY};
-use dnc_read::failure::{Failure, Kind, millis};
 use tonic::metadata::{Ascii, AsciiMetadataValue, MetadataMap, MetadataValue};
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt};

@@ -12,7 +12,7 @@ use dnc_audit::AuditOptions;
 use dnc_events::EventOptions;
 use dnc_lists::import::ImportOptions;
 use dnc_lists::schedule::BadSchedule;
-use dnc_lists::sync::SyncOptions;
+use dnc_remote::SyncOptions;
 
 use crate::authentication::jwt::JwtOptions;
 use crate::authentication::{Mode, TenantLimit};

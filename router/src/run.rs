@@ -5,15 +5,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dnc_lists::keyring::Keyring;
-use dnc_lists::secrets::{BadKey, Secrets};
+use dnc_clock as clock;
+use dnc_cluster::{ClusterClient, SharedCluster, actor, can_answer};
+use dnc_keyring::Keyring;
+use dnc_keyring::secrets::{BadKey, Secrets};
 use dnc_lists::sync;
 use dnc_meta_client::{CatalogCache, MetaClient, NotOne};
 use dnc_optouts::{rules, sweep};
-use dnc_read::cluster::SharedCluster;
-use dnc_read::cluster::can_answer;
 use dnc_read::route::{ReadPolicy, ShardClient, gossip};
-use dnc_read::{actor, clock};
 use dnc_tls::Tls;
 use futures::future::BoxFuture;
 use tokio::net::TcpListener;
@@ -130,7 +129,7 @@ async fn run_on(
     let meta = MetaClient::over(tls.clone(), options.meta.clone());
     let cluster = {
         let reading = ReadPolicy { hedge: Duration::from_millis(options.hedge_ms), leases: options.lease_reads };
-        SharedCluster::from(ShardClient::new(meta.clone(), cache.clone(), reading))
+        SharedCluster::from(ClusterClient::from(ShardClient::new(meta.clone(), cache.clone(), reading)))
     };
     let seeds = options.nodes.clone();
     let known_at = (options.meta.clone(), options.nodes.clone());

@@ -266,7 +266,7 @@ mod tests {
     use std::net::SocketAddr;
 
     use axum::routing::get;
-    use dnc_read::testing::Fake;
+    use dnc_cluster::testing::Fake;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::time::timeout;
 

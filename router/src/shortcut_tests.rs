@@ -3,9 +3,9 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use dnc_cluster::testing::{Fake, clear, listed, number};
 use dnc_proto::v1;
 use dnc_proto::v1::check_service_client::CheckServiceClient;
-use dnc_read::testing::{Fake, clear, listed, number};
 use futures::StreamExt;
 use futures::future::join_all;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

@@ -120,7 +120,7 @@ fn begin() {
 /// What the counters mean, for the exporter.
 pub fn describe() {
     begin();
-    dnc_read::telemetry::describe();
+    dnc_cluster::telemetry::describe();
     dnc_lists::telemetry::describe();
     dnc_optouts::telemetry::describe();
     dnc_admin::telemetry::describe();

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use dnc_read::testing::Fake;
+use dnc_cluster::testing::Fake;
 use dnc_tls::Tls;
 use tokio::net::TcpListener;
 use tokio_util::sync::{CancellationToken, DropGuard};

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use dnc_cluster::{BarrierError, NodeReplicas, NodeVersionStatus, NodeWarmed, QueryError, WriteError};
+use dnc_cluster::{Cluster, ClusterClient};
 use dnc_core::catalog::{Change, Decision};
 use dnc_core::codec;
 use dnc_core::command::{ShardCommand, ShardReply};
@@ -13,11 +15,7 @@ use dnc_core::tenant::DEFAULT_TENANT_ID;
 use dnc_core::verdict::{Asker, Cause, Judgement, Verdict};
 use dnc_meta_client::{CatalogCache, MetaClient, ProposeError, VoterChange};
 use dnc_proto::internal::VotersResponse;
-use dnc_read::route::{
-    BarrierError, Checked, Environment, NodeReplicas, NodeVersionStatus, NodeWarmed, QueryError, ReadPolicy,
-    ShardClient, WriteError,
-};
-use dnc_router::Cluster;
+use dnc_read::route::{Checked, Environment, ReadPolicy, ShardClient};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -69,7 +67,7 @@ pub enum SeenVerdict {
 /// The router's cluster: its route, with proposals over the simulated network.
 #[derive(Clone)]
 pub struct Reach {
-    route: ShardClient,
+    route: ClusterClient,
     host: Host,
 }
 
@@ -89,7 +87,7 @@ pub async fn run(world: World, ordinal: u32) -> anyhow::Result<()> {
         cache.clone(),
         ReadPolicy { hedge: HEDGE, leases: true },
     );
-    let reach = Reach { route, host: host.clone() };
+    let reach = Reach { route: route.into(), host: host.clone() };
     tokio::select! {
         biased;
         served = host.port().serve(handler(reach)) => Ok(served?),

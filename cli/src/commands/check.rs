@@ -82,7 +82,7 @@ pub async fn run(asked: Check) -> Result<ExitCode> {
         }
         let (sender, mut parts) = tokio::sync::mpsc::channel(1);
         let reading = tokio::task::spawn_blocking(move || {
-            let mut input = BufReader::new(dnc_core::listfile::utf8(std::io::stdin()).context("read stdin")?);
+            let mut input = BufReader::new(dnc_files::utf8(std::io::stdin()).context("read stdin")?);
             let mut any = false;
             loop {
                 let (some, end) = read_some(&mut input)?;

@@ -7,7 +7,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use dnc_admin::backup::seal::{MAGIC, Opener, Sealer};
-use dnc_lists::keyring::Keyring;
+use dnc_keyring::Keyring;
 use serde_json::json;
 use tonic::Streaming;
 

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail};
 use dnc_consensus::Disk;
-use dnc_meta::owner::{self, Owner};
+use dnc_data_dir::Owner;
+use dnc_meta::owner;
 use dnc_router::AuditOptions;
 use dnc_tls::Tls;
 use tokio::sync::watch;

@@ -13,7 +13,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::Result;
-use dnc_meta::owner::{self, Owner};
+use dnc_data_dir::Owner;
+use dnc_meta::owner;
 use tracing::warn;
 
 use self::cluster::Cluster;

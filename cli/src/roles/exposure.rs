@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
-use dnc_meta::owner::PROTECTED;
+use dnc_data_dir::PROTECTED;
 
 use crate::config::Setting;
 use crate::listen::Bound;

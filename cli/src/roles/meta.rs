@@ -5,8 +5,9 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use dnc_consensus::Disk;
+use dnc_data_dir::Owner;
 use dnc_meta::Voter;
-use dnc_meta::owner::{self, Owner};
+use dnc_meta::owner;
 use serde::Serialize;
 use tracing::{info, warn};
 

@@ -5,7 +5,8 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use dnc_consensus::Disk;
-use dnc_meta::owner::{self, Owner};
+use dnc_data_dir::Owner;
+use dnc_meta::owner;
 use dnc_tls::Role;
 use serde::Serialize;
 use tokio_util::sync::CancellationToken;

@@ -2,6 +2,7 @@
 
 use dnc_proto::PUSHBACK_KEY;
 use dnc_proto::status::never_left;
+use dnc_retry::RetryPolicy;
 use std::error::Error as _;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -169,7 +170,7 @@ where
     let deadline = Instant::now() + policy.total;
     let mut best: Option<Tried<T>> = None;
     let mut failed = Failed { status: Status::deadline_exceeded("no router answered in time"), maybe_done: false };
-    let mut pause = policy.pause;
+    let mut backoff = RetryPolicy::exact(policy.pause, MAX_PAUSE).backoff();
     // The longest that a router asked for in this turn.
     let mut asked = Duration::ZERO;
     let mut is_last_turn = false;
@@ -205,13 +206,12 @@ where
             }
             // All have had their turn: a moment's rest for them, and for this machine.
             let left = deadline.saturating_duration_since(Instant::now());
-            let mut rest = pause.max(asked.mul_f64(rand::random_range(1.0..1.5)));
+            let mut rest = backoff.next_delay().max(asked.mul_f64(rand::random_range(1.0..1.5)));
             if !asked.is_zero() && rest >= left {
                 rest = left.mul_f64(rand::random_range(0.25..0.5));
                 is_last_turn = true;
             }
             sleep(rest.min(left)).await;
-            pause = (pause * 2).min(MAX_PAUSE);
             asked = Duration::ZERO;
         }
     }

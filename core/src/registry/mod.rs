@@ -1,5 +1,6 @@
 //! Registries: what kinds there are, what the catalog knows of each, and what state it is in.
 
+mod format;
 mod moment;
 mod objection;
 mod settings;
@@ -14,6 +15,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::format::{Format, UnknownFormatName};
 pub use self::moment::Moment;
 pub use self::objection::Objection;
 pub use self::settings::{Fetch, Guard, KEEP_VERSIONS, MAX_LIST_AGE_DAYS, Reading, Schedule, SealedKey, Settings};

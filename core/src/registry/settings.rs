@@ -2,9 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::Format;
 use super::Waiver;
 use crate::exemption::Months;
-use crate::listfile::{Format, NamePattern};
+use crate::list_name::NamePattern;
 use crate::tenant::AreaSet;
 
 /// Days that a list may be old at the time of a call, where a registry does not say otherwise: 16 CFR 310.4(b)(3)(iv).

@@ -5,6 +5,5 @@
 mod blocks;
 mod catalog;
 mod coverage;
-mod listfile;
 mod numbers;
 mod restore;

@@ -13,8 +13,8 @@ use dnc_core::catalog::{
 use dnc_core::exemption::Months;
 use dnc_core::feed::{FeedEntry, Item, OptOutChange, OptOutState, Violation};
 use dnc_core::ids::{Position, RegistryId, RequestId, ShardId, TenantId, VersionId};
-use dnc_core::listfile::Format;
 use dnc_core::number::PhoneNumber;
+use dnc_core::registry::Format;
 use dnc_core::registry::{
     Claim, Content, Coverage, Extent, Fetch, Guard, LoadReport, Outcome, Reading, Registry, RegistryKind, Schedule,
     SealedKey, Settings, Source, SyncRecord, SyncState, Trigger, Version, VersionState, Waiver,

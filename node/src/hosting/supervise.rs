@@ -9,6 +9,7 @@ use dnc_consensus::{Group, Host, Role};
 use dnc_core::catalog::Catalog;
 use dnc_core::ids::{NodeId, ShardId};
 use dnc_meta_client::CatalogCache;
+use dnc_retry::{Backoff, RetryPolicy};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -20,9 +21,11 @@ use crate::shard::Shard;
 /// Whether a replica still runs is looked at this often.
 const LOOK: Duration = Duration::from_millis(250);
 
-/// Pauses before a failed replica is started again grow from the first to the second.
-const PAUSE: Duration = Duration::from_secs(1);
-const MAX_PAUSE: Duration = Duration::from_secs(60);
+/// Delays before a failed replica is restarted.
+const RETRY: RetryPolicy = RetryPolicy::exact(Duration::from_secs(1), Duration::from_secs(60));
+
+/// The delay between attempts to initialize a new group.
+const INITIALIZE_PAUSE: Duration = Duration::from_secs(1);
 
 /// A replica that has run for so long is well.
 const WELL: Duration = Duration::from_secs(30);
@@ -64,7 +67,7 @@ impl ReplicaStarter {
     }
 
     async fn keep_running(&self, shard: ShardId) -> Infallible {
-        let mut pause = PAUSE;
+        let mut backoff = RETRY.backoff();
         loop {
             // What an earlier task of this replica left behind, if it panicked.
             self.hosting.leaves(shard);
@@ -78,15 +81,14 @@ impl ReplicaStarter {
                             continue;
                         }
                         never = self.found(&replica.group, shard) => match never {},
-                        never = self.prosper(shard, &mut pause) => match never {},
+                        never = self.prosper(shard, &mut backoff) => match never {},
                     }
                 }
                 Err(error) => chain(&error),
             };
             self.hosting.fails(shard, why);
             self.stop(shard).await;
-            sleep(pause).await;
-            pause = (pause * 2).min(MAX_PAUSE);
+            sleep(backoff.next_delay()).await;
         }
     }
 
@@ -121,7 +123,7 @@ impl ReplicaStarter {
             if !std::mem::replace(&mut warned, true) {
                 tracing::warn!(shard = shard.0, %error, "give the group its first members; trying again");
             }
-            sleep(PAUSE).await;
+            sleep(INITIALIZE_PAUSE).await;
         }
         self.hosting.founded(shard);
         std::future::pending().await
@@ -135,10 +137,10 @@ impl ReplicaStarter {
     }
 
     /// After a while it is well: what was wrong before is forgotten.
-    async fn prosper(&self, shard: ShardId, pause: &mut Duration) -> Infallible {
+    async fn prosper(&self, shard: ShardId, backoff: &mut Backoff) -> Infallible {
         sleep(WELL).await;
         self.hosting.well(shard);
-        *pause = PAUSE;
+        backoff.reset();
         std::future::pending().await
     }
 

@@ -16,6 +16,7 @@ use dnc_proto::internal::{
     VotersResponse, WatchEvent, WatchRequest,
 };
 use dnc_proto::{CLUSTER_KEY, PROTOCOL_KEY, ProtocolVersions};
+use dnc_retry::RetryPolicy;
 use dnc_tls::{Role, Tls};
 use futures::StreamExt;
 use futures::future::join_all;
@@ -27,7 +28,6 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status, Streaming};
 use tracing::warn;
 
-use crate::backoff::Backoff;
 use crate::discovery::{DiscoveryReply, SeveralClusters, choose};
 
 /// Time to open a connection.
@@ -179,7 +179,7 @@ impl MetaClient {
 
     /// The cluster that most of the addresses lead to, and those that lead elsewhere. Asks until enough of them answer.
     pub(crate) async fn find_cluster(&self) -> Result<(ClusterId, BTreeMap<String, ClusterId>), SeveralClusters> {
-        let mut backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(2));
+        let mut backoff = RetryPolicy::jittered(Duration::from_millis(50), Duration::from_secs(2)).backoff();
         let (began, mut told) = (Instant::now(), false);
         loop {
             let addresses = self.inner.addresses.iter();
@@ -208,7 +208,7 @@ impl MetaClient {
                 );
                 told = true;
             }
-            sleep(backoff.pause()).await;
+            sleep(backoff.next_delay()).await;
         }
     }
 
@@ -254,7 +254,7 @@ impl MetaClient {
     /// Asks until the leader has decided or the limit has passed.
     async fn ask_leader(&self, asked: &LeaderRequest, limit: Duration) -> Result<Decision, ProposeError> {
         let deadline = Instant::now() + limit;
-        let mut backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(500));
+        let mut backoff = RetryPolicy::jittered(Duration::from_millis(20), Duration::from_millis(500)).backoff();
         // The next to ask is the last of the list; whoever was asked in vain goes to its front.
         let mut order = self.shuffled();
         if let Some(leader) = self.inner.state.lock().leader.clone() {
@@ -284,7 +284,7 @@ impl MetaClient {
             }
             order.insert(0, address);
             // A hint is followed at once, but not twice in a row: two voters that hint at each other must not make us spin.
-            let pause = if hint.is_some() && !followed { Duration::ZERO } else { backoff.pause() };
+            let pause = if hint.is_some() && !followed { Duration::ZERO } else { backoff.next_delay() };
             followed = hint.is_some();
             if let Some(leader) = hint {
                 prefer(&mut order, leader);

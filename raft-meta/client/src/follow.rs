@@ -7,12 +7,12 @@ use dnc_core::codec::CodecError;
 use dnc_proto::ClusterId;
 use dnc_proto::internal::watch_event::Event;
 use dnc_proto::internal::{CatalogChange, WatchEvent};
+use dnc_retry::RetryPolicy;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tonic::Code;
 use tracing::{debug, info, warn};
 
-use crate::backoff::Backoff;
 use crate::cache::{CatalogCache, NotTaken};
 use crate::client::{MetaClient, describe};
 use crate::discovery::SeveralClusters;
@@ -115,7 +115,7 @@ pub async fn follow(client: MetaClient, cache: CatalogCache, stop: CancellationT
 
 /// `useless` are addresses of which that was told already.
 async fn follow_for_ever(client: &MetaClient, cache: &CatalogCache, mut useless: BTreeSet<String>) {
-    let mut backoff = Backoff::new(PAUSE.0, PAUSE.1);
+    let mut backoff = RetryPolicy::jittered(PAUSE.0, PAUSE.1).backoff();
     let mut contact = Contact { last: Instant::now(), told: false };
     loop {
         for address in client.shuffled() {
@@ -132,7 +132,7 @@ async fn follow_for_ever(client: &MetaClient, cache: &CatalogCache, mut useless:
                 warn!(voter = address, %why, "this meta voter refuses this process, and is ignored");
             }
             contact.missed(&address, &why);
-            sleep(backoff.pause()).await;
+            sleep(backoff.next_delay()).await;
         }
         if client.addresses().is_empty() {
             // Nobody to follow: the catalog comes from other processes alone.

@@ -4,7 +4,6 @@
 //! it is to follow. [`nodes`] opens connections to nodes, and [`check_channel`] those that carry nothing but checks; [`trace`] has
 //! traces go on from process to process, and [`heavily`] keeps long work from holding up checks. No consensus and no store is in here.
 
-mod backoff;
 mod cache;
 pub mod check_channel;
 mod client;

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::fs;
 
-use dnc_consensus::{Store, StoreOptions};
+use dnc_consensus::{NodeId, Store, StoreOptions};
 use dnc_core::codec;
+use dnc_data_dir::{NODE_CARD, NODE_IDENTITY, NodeIdentity, write};
 
 use super::*;
 use crate::bootstrap::{self, Bootstrap, Joined};

@@ -6,16 +6,16 @@
 
 use std::sync::Arc;
 
+use dnc_clock::now_ms;
+use dnc_cluster::SharedCluster;
+use dnc_cluster::decide::{self, ChangeError};
 use dnc_core::access::{ApiKey, Denied, KeyId, KeyRecord, ParseKeyIdError, ParseRoleError, Principal, Role};
 use dnc_core::catalog::{Catalog, Change, Refusal};
+use dnc_core::failure::{Failure, Invalid, Kind};
 use dnc_core::ids::TenantId;
 use dnc_core::registry::check_name;
 use dnc_meta_client::Known;
 use dnc_proto::v1;
-use dnc_read::clock::now_ms;
-use dnc_read::cluster::SharedCluster;
-use dnc_read::decide::{self, ChangeError};
-use dnc_read::failure::{Failure, Invalid, Kind};
 use rand::Rng;
 use tracing::info;
 
@@ -209,8 +209,8 @@ fn sees(by: &Principal, key: &KeyRecord) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use dnc_cluster::testing::Fake;
     use dnc_core::tenant::{DEFAULT_TENANT_ID, Terms};
-    use dnc_read::testing::Fake;
 
     use super::*;
 

@@ -1,16 +1,16 @@
 //! The rollout of registries at the gate: their stages, and what they would have stopped.
 
+use dnc_clock::today;
+use dnc_cluster::SharedCluster;
+use dnc_cluster::decide::{self, ChangeError};
 use dnc_core::catalog::{Change, Refusal};
 use dnc_core::counts::Counts;
+use dnc_core::failure::{Failure, Invalid, Kind};
 use dnc_core::gate::{Passage, Stage, can_roll_out};
 use dnc_core::ids::TenantId;
 use dnc_core::registry::Registry;
 use dnc_core::tenant::Holds;
 use dnc_proto::v1;
-use dnc_read::clock::today;
-use dnc_read::cluster::SharedCluster;
-use dnc_read::decide::{self, ChangeError};
-use dnc_read::failure::{Failure, Invalid, Kind};
 use jiff::Span;
 
 use crate::report::{self, Period, ReportScope, Reports};

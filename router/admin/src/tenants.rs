@@ -15,9 +15,9 @@ use dnc_meta_client::Known;
 use dnc_proto::v1;
 use tracing::info;
 
-use dnc_read::cluster::SharedCluster;
-use dnc_read::decide::{self, ChangeError, RETRIES};
-use dnc_read::failure::{Failure, Invalid, Kind};
+use dnc_cluster::SharedCluster;
+use dnc_cluster::decide::{self, ChangeError, RETRIES};
+use dnc_core::failure::{Failure, Invalid, Kind};
 
 /// Makes, shows and changes tenants.
 #[derive(Clone)]
@@ -257,8 +257,8 @@ fn areas(
 
 #[cfg(test)]
 mod tests {
+    use dnc_cluster::testing::Fake;
     use dnc_proto::v1::{CreateTenantRequest, RegistryAreas, UpdateTenantRequest};
-    use dnc_read::testing::Fake;
 
     use super::*;
 

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
+use dnc_clock::time;
+use dnc_cluster::actor;
+use dnc_core::failure::{Invalid, MAX_ID_BYTES};
 use dnc_core::ids::TenantId;
 use dnc_proof::entry::Kind;
 use dnc_proof::facts::{Context, Fact, Outcome};
 use dnc_proof::records::{Builder, Record};
 use dnc_proto::v1;
-use dnc_read::actor;
-use dnc_read::clock::time;
-use dnc_read::failure::{Invalid, MAX_ID_BYTES};
 use tokio::time::Instant;
 
 use crate::{Audit, Error, filter, words};

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use dnc_clock as clock;
+use dnc_cluster::{actor, decide};
 use dnc_core::catalog::Change;
 use dnc_core::ids::TenantId;
 use dnc_proof::block::Key;
 use dnc_proof::entry::Statement;
 use dnc_proto::v1;
-use dnc_read::{actor, clock, decide};
 use futures::{StreamExt, stream};
 use jiff::civil::Date;
 use tokio::time::Instant;

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use dnc_lists::keyring::BadKeyFile;
-use dnc_read::decide::ChangeError;
-use dnc_read::failure::{Failure, Invalid, Kind};
-use dnc_read::route::{QueryError, WriteError};
+use dnc_cluster::decide::ChangeError;
+use dnc_cluster::{QueryError, WriteError};
+use dnc_core::failure::{Failure, Invalid, Kind};
+use dnc_keyring::BadKeyFile;
 
 /// Why the audit log does not do what it is asked.
 #[derive(Debug, thiserror::Error)]

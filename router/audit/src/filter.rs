@@ -2,11 +2,11 @@
 
 use std::ops::RangeInclusive;
 
+use dnc_core::failure::{Invalid, MAX_ID_BYTES};
 use dnc_core::number::PhoneNumber;
 use dnc_proof::entry::Kind;
 use dnc_proto::v1;
 use dnc_read::answer::invalid_number;
-use dnc_read::failure::{Invalid, MAX_ID_BYTES};
 use jiff::Timestamp;
 use jiff::civil::Date;
 

@@ -32,16 +32,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use dnc_cluster::SharedCluster;
 use dnc_core::access::Principal;
 use dnc_core::audit::Actor;
 use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
-use dnc_lists::sync::SyncOptions;
 use dnc_proof::entry::{CLUSTER, Kind};
 use dnc_proof::facts::Fact;
 pub use dnc_proof::facts::Outcome;
 use dnc_proof::records::Record;
-use dnc_read::cluster::SharedCluster;
+use dnc_remote::SyncOptions;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 

@@ -1,12 +1,12 @@
 //! How the log stands, and what tenants and operators decide about it.
 
+use dnc_clock::time;
+use dnc_cluster::decide::{self, ChangeError, RETRIES};
 use dnc_core::audit::{Policy, Recording};
 use dnc_core::catalog::{Catalog, Change, Refusal};
+use dnc_core::failure::{Invalid, MAX_ID_BYTES};
 use dnc_core::ids::TenantId;
 use dnc_proto::v1;
-use dnc_read::clock::time;
-use dnc_read::decide::{self, ChangeError, RETRIES};
-use dnc_read::failure::{Invalid, MAX_ID_BYTES};
 
 use crate::archiver::head::Head;
 use crate::{Audit, Error};

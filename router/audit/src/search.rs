@@ -3,13 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use dnc_clock as clock;
+use dnc_cluster::actor;
+use dnc_core::failure::Invalid;
 use dnc_proof::block::Block;
 use dnc_proof::entry::{CLUSTER, Kind};
 use dnc_proof::facts::{Context, Evidence, Fact, Outcome};
 use dnc_proof::records::{Record, Records};
 use dnc_proto::v1;
-use dnc_read::failure::Invalid;
-use dnc_read::{actor, clock};
 use jiff::civil::Date;
 use tokio::time::Instant;
 

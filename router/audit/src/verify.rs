@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::path::Path;
 
-use dnc_lists::keyring::Keyring;
-use dnc_lists::sync::SyncOptions;
+use dnc_keyring::Keyring;
 use dnc_proof::checkpoint::Checkpoint;
 use dnc_proof::entry::{BlockEntry, CLUSTER, Cause, Entry, Gap, Shelf, Statement};
 use dnc_proof::merkle::{self, Tree};
 use dnc_proof::note::PublicKey;
 use dnc_proof::tiles::{Edge, File, Tile, WIDTH};
 use dnc_proto::v1;
+use dnc_remote::SyncOptions;
 use futures::{StreamExt, stream};
 use jiff::civil::Date;
 use tokio::time::Instant;

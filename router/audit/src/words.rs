@@ -1,8 +1,10 @@
 //! What records say: verdicts, and changes of opt-outs, exemptions and the catalog, in the words of [`dnc_proof::facts`].
 
+use dnc_clock::time;
 use dnc_core::audit::{Actor, Policy};
 use dnc_core::catalog::{Catalog, Change};
 use dnc_core::gate::Stage;
+use dnc_core::hex;
 use dnc_core::ids::{RegistryId, TenantId, VersionId};
 use dnc_core::journal::Event;
 use dnc_core::registry::{Coverage, Settings, SyncRecord};
@@ -10,13 +12,11 @@ use dnc_core::suppression::{Removal, Scope};
 use dnc_core::tenant::{AreaSet, Holds, Terms};
 use dnc_core::verdict::Verdict;
 use dnc_core::webhook::{Direction, Webhook};
-use dnc_lists::sync::SourceLocation;
 use dnc_proof::entry::{CLUSTER, Gap};
 use dnc_proof::facts::{Context, Evidence, Outcome};
 use dnc_proto::v1;
-use dnc_read::answer::hex;
-use dnc_read::clock::time;
 use dnc_read::judgement::SharedJudgement;
+use dnc_remote::Location;
 use jiff::Timestamp;
 use jiff::civil::Date;
 
@@ -223,7 +223,7 @@ pub fn gap(gap: &Gap) -> v1::AuditGap {
 }
 
 fn settings(outcome: Outcome, settings: &Settings) -> Outcome {
-    let source = settings.fetch.as_ref().and_then(|fetch| SourceLocation::parse(&fetch.url).ok());
+    let source = settings.fetch.as_ref().and_then(|fetch| Location::parse(&fetch.url).ok());
     outcome
         .with("enabled", settings.enabled)
         .with("jurisdiction", &settings.jurisdiction)

@@ -3,7 +3,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use dnc_core::catalog::Catalog;
-use dnc_read::failure::Invalid;
+use dnc_core::failure::Invalid;
 use prost::encoding::{decode_varint, encode_varint};
 
 use crate::Error;

@@ -1,9 +1,9 @@
 //! Why there is no subscription, or a webhook is not changed or not taken.
 
-use dnc_lists::secrets::SecretError;
+use dnc_cluster::decide::ChangeError;
+use dnc_core::failure::{Failure, Invalid, Kind};
+use dnc_keyring::secrets::SecretError;
 use dnc_optouts::suppress;
-use dnc_read::decide::ChangeError;
-use dnc_read::failure::{Failure, Invalid, Kind};
 
 /// What has gone wrong.
 #[derive(Debug, thiserror::Error)]

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use dnc_clock::{now_ms, time};
 use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::registry::RegistryKind;
 use dnc_proto::v1;
-use dnc_read::clock::{now_ms, time};
 use serde::Serialize;
 use serde_json::Value;
 use xxhash_rust::xxh3::Xxh3;

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use dnc_cluster::SharedCluster;
 use dnc_core::catalog::Catalog;
 use dnc_core::feed::{FeedPage, Topic, VIOLATIONS_SHARD};
 use dnc_core::ids::{ShardId, TenantId};
 use dnc_core::query::{ShardAnswer, ShardQuery};
 use dnc_core::registry::MAX_HISTORY;
-use dnc_read::cluster::SharedCluster;
 use serde_json::json;
 use tokio::time::Instant;
 

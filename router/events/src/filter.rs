@@ -1,8 +1,8 @@
 //! Which events somebody wants. Pure.
 
+use dnc_core::failure::Invalid;
 use dnc_core::registry::{MAX_NAME, RegistryKind};
 use dnc_proto::v1;
-use dnc_read::failure::Invalid;
 use regex::bytes::{RegexSet, RegexSetBuilder};
 
 use crate::Error;

@@ -8,10 +8,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use dnc_cluster::{SharedCluster, can_answer};
 use dnc_core::catalog::Refusal;
 use dnc_core::feed::LEVEL;
 use dnc_core::ids::TenantId;
-use dnc_read::cluster::{SharedCluster, can_answer};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::JoinSet;

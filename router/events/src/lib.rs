@@ -27,10 +27,10 @@ mod words;
 
 use std::sync::Arc;
 
+use dnc_cluster::SharedCluster;
 use dnc_core::access::{Permission, Principal, Role};
 use dnc_core::ids::TenantId;
 use dnc_proto::v1;
-use dnc_read::cluster::SharedCluster;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 

@@ -5,9 +5,9 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
+use dnc_cluster::SharedCluster;
 use dnc_core::ids::TenantId;
 use dnc_proto::v1;
-use dnc_read::cluster::SharedCluster;
 use futures::FutureExt;
 use serde_json::{Value, json};
 use tokio::sync::OwnedSemaphorePermit;

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use dnc_cluster::testing::{Fake, clear, listed, number};
 use dnc_core::catalog::Change;
 use dnc_core::feed::{FeedEntry, OptOutChange, OptOutState};
 use dnc_core::ids::{RegistryId, RequestId, ShardId};
 use dnc_core::registry::{Outcome, SyncRecord, Trigger};
 use dnc_core::suppression::{Origin, Scope};
 use dnc_core::tenant::DEFAULT_TENANT_ID;
-use dnc_read::testing::{Fake, clear, listed, number};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use dnc_clock::now_ms;
+use dnc_cluster::SharedCluster;
 use dnc_core::command::{MAX_BATCH, ShardCommand};
 use dnc_core::feed::{FeedEntry, Item, LEVEL, VIOLATIONS_SHARD, Violation};
 use dnc_core::ids::TenantId;
-use dnc_read::clock::now_ms;
-use dnc_read::cluster::SharedCluster;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use dnc_clock::time;
 use dnc_core::catalog::Catalog;
 use dnc_core::feed::{FeedEntry, Item, OptOutChange, OptOutState, Violation};
 use dnc_core::ids::TenantId;
@@ -10,7 +11,6 @@ use dnc_core::registry::{Outcome, Registry, RegistryKind, SyncRecord};
 use dnc_core::suppression::Origin;
 use dnc_core::verdict::{Judgement, Verdict};
 use dnc_optouts::suppress::shown_scope;
-use dnc_read::clock::time;
 use serde_json::json;
 
 use crate::event::{About, Event, Kind, Severity};

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::import::ImportOptions;
-use crate::sync::SyncOptions;
+use dnc_remote::SyncOptions;
 
 /// What can be set about lists.
 #[derive(Clone, Debug)]

@@ -6,18 +6,18 @@
 
 use std::sync::Arc;
 
+use dnc_clock::now_ms;
+use dnc_cluster::SharedCluster;
+use dnc_cluster::decide::{self, ChangeError};
 use dnc_core::catalog::Change;
+use dnc_core::failure::MAX_ID_BYTES;
+use dnc_core::failure::{Failure, Invalid, Kind};
 use dnc_core::ids::{BadRequestId, RequestId, TenantId};
 use dnc_core::rule::{Pattern, Rule};
 use dnc_core::suppression::MAX_TEXT;
 use dnc_core::tenant::DEFAULT_TENANT_ID;
 use dnc_meta_client::{CatalogCache, Known};
 use dnc_proto::v1;
-use dnc_read::clock::now_ms;
-use dnc_read::cluster::SharedCluster;
-use dnc_read::decide::{self, ChangeError};
-use dnc_read::failure::MAX_ID_BYTES;
-use dnc_read::failure::{Failure, Invalid, Kind};
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 use uuid::Uuid;
@@ -176,9 +176,9 @@ pub async fn count(cache: CatalogCache, stop: CancellationToken) {
 
 #[cfg(test)]
 mod tests {
+    use dnc_cluster::testing::{Fake, number};
     use dnc_core::tenant::Terms;
     use dnc_proto::v1::AddRuleRequest;
-    use dnc_read::testing::{Fake, number};
 
     use super::*;
 

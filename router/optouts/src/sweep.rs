@@ -13,9 +13,8 @@ use futures::StreamExt;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use dnc_read::clock::Clock;
-use dnc_read::cluster::{SharedCluster, can_answer};
-use dnc_read::route::NodeReplicas;
+use dnc_clock::Clock;
+use dnc_cluster::{NodeReplicas, SharedCluster, can_answer};
 
 /// Time between two rounds: at least, and how much longer at most, by chance.
 const PAUSE: Duration = Duration::from_millis(1_500);
@@ -35,7 +34,7 @@ pub async fn run(cluster: SharedCluster, clock: &Clock, stop: CancellationToken)
     let sweeping = async {
         while clock.judging().is_none() {
             if cluster.wait_for(LIMIT, can_answer).await.is_ok() {
-                clock.heed(&cluster.replicas(Instant::now() + FIRST).await);
+                clock.heed(&dnc_cluster::node_clocks(&cluster.replicas(Instant::now() + FIRST).await));
                 sleep(AGAIN).await;
             }
         }
@@ -54,7 +53,7 @@ async fn round(cluster: &SharedCluster, clock: &Clock) {
         return;
     }
     let nodes = cluster.replicas(Instant::now() + LIMIT).await;
-    clock.heed(&nodes);
+    clock.heed(&dnc_cluster::node_clocks(&nodes));
     futures::stream::iter(due(&known.catalog.shard_map, &nodes))
         .map(|(shard, now_ms)| sweep(cluster, shard, now_ms))
         .buffer_unordered(SHARDS_AT_ONCE)
@@ -113,8 +112,8 @@ fn due(map: &ShardMap, nodes: &[NodeReplicas]) -> Vec<(ShardId, u64)> {
 
 #[cfg(test)]
 mod tests {
+    use dnc_cluster::testing::Fake;
     use dnc_proto::internal::{Replica, ReplicasResponse};
-    use dnc_read::testing::Fake;
 
     use super::*;
 

@@ -2,10 +2,10 @@
 //!
 //! gRPC takes its messages from here, and REST shows them as `dnc_proto::json` has them.
 
-use std::fmt::Write;
 use std::sync::Arc;
 
 use dnc_core::exemption::Ground;
+use dnc_core::hex;
 use dnc_core::ids::RequestId;
 use dnc_core::number::{NumberError, PhoneNumber};
 use dnc_core::verdict::{Cause, Evidence, Fault, Judgement, Missing, Reason, Verdict};
@@ -223,21 +223,12 @@ fn reason(reason: Reason) -> v1::Reason {
     }
 }
 
-/// Bytes as hexadecimal digits.
-pub fn hex(bytes: &[u8]) -> String {
-    let mut text = String::with_capacity(bytes.len() * 2);
-    for byte in bytes {
-        write!(text, "{byte:02x}").expect("writing to a String succeeds");
-    }
-    text
-}
-
 #[cfg(test)]
 mod tests {
     use dnc_proto::json::{cause_word, reason_word};
 
     use super::*;
-    use crate::testing::{clear, listed, number};
+    use crate::samples::{clear, listed, number};
 
     /// Listed by a rule and by a list, of which an exemption lifts the second.
     fn with_everything() -> Judgement {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use dnc_read::failure::{Failure, Kind};
+use dnc_core::failure::{Failure, Kind};
 
 /// What comes before a message, in bytes: whether it is compressed, and its length.
 pub const PREFIX: usize = 5;

@@ -13,9 +13,9 @@ use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
 use axum::http::{HeaderMap, Request, Response};
+use dnc_cluster::SharedCluster;
+use dnc_core::failure::{Failure, Kind};
 use dnc_proto::{REQUEST_ID_KEY, TENANT_KEY};
-use dnc_read::cluster::SharedCluster;
-use dnc_read::failure::{Failure, Kind};
 use futures::future::{Either, Ready, ready};
 use hyper::body::{Body, Bytes, Frame, SizeHint};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -220,8 +220,8 @@ where
 mod tests {
     use std::convert::Infallible;
 
+    use dnc_cluster::testing::Fake;
     use dnc_proto::PUSHBACK_KEY;
-    use dnc_read::testing::Fake;
     use tower::ServiceExt;
 
     use super::*;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use dnc_admin::keys::Created;
+use dnc_clock as clock;
 use dnc_core::access::KeyRecord;
 use dnc_core::area::Area;
 use dnc_core::catalog::Catalog;
@@ -17,11 +18,10 @@ use dnc_lists::import::{self, Activated};
 use dnc_lists::registries::gaps;
 use dnc_lists::schedule::Schedule;
 use dnc_proto::v1;
-use dnc_read::clock;
 use jiff::civil::Date;
 
+use dnc_core::hex;
 pub use dnc_read::answer::at;
-use dnc_read::answer::hex;
 
 /// How much is told of a registry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -406,9 +406,9 @@ fn days(days: i64) -> i32 {
 mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 
+    use dnc_cluster::testing::Fake;
     use dnc_core::catalog::{Change, Decision};
     use dnc_core::registry::{Content, Source};
-    use dnc_read::testing::Fake;
     use jiff::civil::date;
 
     use super::*;

@@ -4,16 +4,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_audit::{Asked, Recorder};
+use dnc_clock as clock;
+use dnc_cluster::SharedCluster;
+use dnc_cluster::counting::CheckCounters;
 use dnc_core::audit::Recording;
 use dnc_core::counts::Counts;
 use dnc_core::number::{NumberError, PhoneNumber};
+use dnc_core::privacy::{log_key, masked};
 use dnc_core::verdict::{Cause, Judgement, Verdict};
 use dnc_events::Taps;
 use dnc_read::answer::Answer;
-use dnc_read::clock;
-use dnc_read::cluster::SharedCluster;
-use dnc_read::counting::CheckCounters;
-use dnc_read::privacy::{log_key, masked};
 use dnc_read::route::{Checked, Judgements};
 use jiff::Timestamp;
 use tokio::time::Instant;
@@ -329,11 +329,11 @@ impl<'a> Count<'a> {
 #[cfg(test)]
 mod tests {
     use dnc_audit::{Audit, AuditOptions};
+    use dnc_cluster::testing::{Fake, Written, clear, listed, number};
     use dnc_core::audit::Policy;
     use dnc_core::catalog::Change;
     use dnc_core::tenant::DEFAULT_TENANT_ID;
     use dnc_core::verdict::{Asker, Verdict};
-    use dnc_read::testing::{Fake, Written, clear, listed, number};
     use tokio_util::sync::CancellationToken;
 
     use super::*;

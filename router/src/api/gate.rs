@@ -1,13 +1,14 @@
 //! The gate, for both APIs: a check, what the rollout makes of it, and the traces that a call leaves which is not CLEAR.
 
 use dnc_audit::Outcome;
+use dnc_clock as clock;
+use dnc_cluster::actor;
 use dnc_core::counts::Counts;
 use dnc_core::feed::Violation;
 use dnc_core::gate::{self, Passage};
 use dnc_core::ids::RequestId;
 use dnc_core::number::PhoneNumber;
 use dnc_read::answer::Answer;
-use dnc_read::{actor, clock};
 use tokio::time::Instant;
 
 use super::state::State;

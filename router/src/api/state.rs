@@ -9,18 +9,18 @@ use dnc_admin::report::Reports;
 use dnc_admin::rollout::Rollouts;
 use dnc_admin::tenants::Tenants;
 use dnc_audit::Audit;
+use dnc_cluster::SharedCluster;
+use dnc_cluster::counting::CheckCounters;
 use dnc_core::access::ApiKey;
 use dnc_events::webhooks::Webhooks;
 use dnc_events::{Events, Violations};
+use dnc_keyring::secrets::Secrets;
 use dnc_lists::import::Imports;
 use dnc_lists::registries::Registries;
-use dnc_lists::secrets::Secrets;
 use dnc_lists::sync::Syncs;
 use dnc_optouts::exempt::Exemptions;
 use dnc_optouts::rules::Rules;
 use dnc_optouts::suppress::Suppressions;
-use dnc_read::cluster::SharedCluster;
-use dnc_read::counting::CheckCounters;
 use tokio_util::sync::CancellationToken;
 
 use super::checks::Checks;
@@ -152,10 +152,10 @@ impl State {
 
 #[cfg(test)]
 mod tests {
+    use dnc_cluster::testing::Fake;
     use dnc_core::command::ShardCommand;
     use dnc_core::tenant::DEFAULT_TENANT_ID as TENANT;
     use dnc_proto::v1;
-    use dnc_read::testing::Fake;
 
     use super::*;
 

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use dnc_audit::{Audit, Outcome};
+use dnc_cluster::actor;
 use dnc_core::access::Principal;
 use dnc_core::audit::Actor;
 use dnc_core::ids::TenantId;
 use dnc_events::{Closing, Error, Message, Subscription};
 use dnc_proto::v1;
-use dnc_read::actor;
 use futures::future::{BoxFuture, pending};
 use futures::{FutureExt, Stream, StreamExt, stream};
 use tokio::sync::mpsc;
@@ -118,7 +118,7 @@ impl Drop for Subscriber {
     fn drop(&mut self) {
         let outcome = Outcome::of("stream_closed")
             .with("door", self.door)
-            .with("opened_at", dnc_read::clock::time(self.by.at_ms))
+            .with("opened_at", dnc_clock::time(self.by.at_ms))
             .with("why", self.closed.map_or("left", Closing::as_str))
             .with("messages", self.sent);
         self.audit.note(Some(self.tenant), &Actor { key: self.by.key.clone(), ..actor::current() }, None, &outcome);

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use axum::http::{HeaderMap, HeaderValue, Request, Response, header};
+use dnc_cluster::actor;
 use dnc_proto::{REQUEST_ID_KEY, TENANT_KEY};
-use dnc_read::actor;
 use futures::future::{BoxFuture, Either, MapOk, ready};
 use futures::{FutureExt, TryFutureExt};
 use hyper::body::{Bytes, Frame};

@@ -22,12 +22,12 @@ use std::time::Duration;
 
 use axum::http::HeaderValue;
 use dnc_admin::keys::cluster_key;
+use dnc_clock::now_ms;
+use dnc_cluster::SharedCluster;
 use dnc_core::access::{ApiKey, BadApiKey, Denied, Principal, is_same};
+use dnc_core::failure::{Failure, Kind};
+use dnc_core::privacy::{log_key, masked};
 use dnc_meta_client::Known;
-use dnc_read::clock::now_ms;
-use dnc_read::cluster::SharedCluster;
-use dnc_read::failure::{Failure, Kind};
-use dnc_read::privacy::{log_key, masked};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 

@@ -4,12 +4,12 @@ use std::sync::{Arc, LazyLock, Weak};
 use std::time::{Duration, Instant};
 
 use axum::http::HeaderValue;
+use dnc_clock::now_ms;
+use dnc_cluster::SharedCluster;
 use dnc_core::access::{Principal, Rate};
 use dnc_core::number::PhoneNumber;
 use dnc_core::tenant::DEFAULT_TENANT_ID;
 use dnc_core::verdict::Asker;
-use dnc_read::clock::now_ms;
-use dnc_read::cluster::SharedCluster;
 
 use super::Refused;
 use super::jwt::PublicKey;

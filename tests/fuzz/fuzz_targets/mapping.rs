@@ -4,7 +4,7 @@
 
 use arbitrary::Arbitrary;
 use dnc_core::codec;
-use dnc_core::listfile::{Action, Entry, ListFileError, ListKind, Mapping, Options};
+use dnc_files::{Action, Entry, ListFileError, ListKind, Mapping, Options};
 use dnc_fuzz::content::Row;
 use dnc_fuzz::mapping::{AnyMapping, write};
 use dnc_fuzz::{look, no_line_is_lost, read_twice, settle};

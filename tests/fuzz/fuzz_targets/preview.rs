@@ -3,7 +3,7 @@
 #![no_main]
 
 use arbitrary::Arbitrary;
-use dnc_core::listfile::{Format, Options};
+use dnc_files::{Format, Options};
 use dnc_fuzz::content::Content;
 use dnc_fuzz::look;
 use libfuzzer_sys::fuzz_target;

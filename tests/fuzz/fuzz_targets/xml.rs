@@ -2,7 +2,7 @@
 
 #![no_main]
 
-use dnc_core::listfile::{Format, Options};
+use dnc_files::{Format, Options};
 use dnc_fuzz::{options_for, read_twice};
 use libfuzzer_sys::fuzz_target;
 

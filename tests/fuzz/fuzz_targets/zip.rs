@@ -5,7 +5,7 @@
 use std::io::{Cursor, Write};
 
 use arbitrary::Arbitrary;
-use dnc_core::listfile::Options;
+use dnc_files::Options;
 use dnc_fuzz::content::Content;
 use dnc_fuzz::{look, read_twice};
 use libfuzzer_sys::fuzz_target;

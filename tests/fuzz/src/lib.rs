@@ -1,7 +1,7 @@
 //! What must hold for any input, whatever target it comes from.
 //!
 //! A target brings bytes and options; [`read_twice`] and [`look`] read them and panic where a promise of
-//! `dnc_core::listfile` is broken. They promise nothing about which inputs are accepted: that is for the tests.
+//! `dnc_files` is broken. They promise nothing about which inputs are accepted: that is for the tests.
 
 #![allow(clippy::unwrap_used, reason = "a panic is what a fuzzer looks for")]
 
@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::io::Cursor;
 
-use dnc_core::listfile::{
+use dnc_files::{
     Action, AmbiguousChange, Changes, Encoding, Entry, ListFileError, ListKind, Options, Preview, Summary, preview, read,
 };
 use dnc_core::number::PhoneNumber;

@@ -1,7 +1,7 @@
 //! Arbitrary mappings: mostly ones that can be used, for others are refused before anything is read.
 
 use arbitrary::Arbitrary;
-use dnc_core::listfile::{ActionColumn, Columns, Layout, Mapping, NumberColumns, Position, TimeColumn, TimeFormat};
+use dnc_files::{ActionColumn, Columns, Layout, Mapping, NumberColumns, Position, TimeColumn, TimeFormat};
 
 use crate::content::Row;
 

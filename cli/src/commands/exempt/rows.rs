@@ -8,9 +8,9 @@ use std::path::Path;
 
 use anyhow::{Context, Result, bail, ensure};
 use dnc_core::exemption::Ground;
-use dnc_core::listfile::{Options, table};
 use dnc_core::number::PhoneNumber;
-use dnc_core::spreadsheet::original;
+use dnc_files::spreadsheet::original;
+use dnc_files::{Options, table};
 use dnc_proto::v1::GrantExemptionRequest;
 use jiff::Timestamp;
 use jiff::civil::Date;

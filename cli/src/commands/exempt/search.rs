@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result};
 use dnc_client::Client;
-use dnc_core::spreadsheet::harmless;
+use dnc_files::spreadsheet::harmless;
 use dnc_proto::v1::{Exemption, SearchExemptionsRequest};
 use serde_json::{Value, json};
 

@@ -5,8 +5,8 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use dnc_client::Client;
-use dnc_core::listfile::Options;
-use dnc_core::spreadsheet::original;
+use dnc_files::Options;
+use dnc_files::spreadsheet::original;
 use dnc_proto::v1::{AddSuppressionRequest, BulkAddSuppressionsRequest, BulkRemoveSuppressionsRequest};
 
 use super::entry::EntryFlags;

@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, anyhow, bail};
 use csv::Writer;
-use dnc_core::listfile::{self, FileRow, LineError, Options, REASON_COLUMN, ReadAs};
 use dnc_core::number::{NumberError, PhoneNumber};
-use dnc_core::spreadsheet::{harmless, original};
+use dnc_files::spreadsheet::{harmless, original};
+use dnc_files::{FileRow, LineError, Options, REASON_COLUMN, ReadAs};
 use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, spawn_blocking};
 
@@ -145,7 +145,7 @@ fn read(path: &Path, file: File, options: &Options, take: &mut dyn FnMut(Line) -
         }
         Ok(())
     };
-    listfile::rows(&name, BufReader::new(file), options, &mut each).map_err(|why| anyhow!(why))
+    dnc_files::rows(&name, BufReader::new(file), options, &mut each).map_err(|why| anyhow!(why))
 }
 
 // === impl Rejects ===

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use dnc_client::{Client, Error};
-use dnc_core::listfile::Options;
+use dnc_files::Options;
 use dnc_proto::v1::SuppressionResult;
 use futures::{Stream, StreamExt, stream};
 use indicatif::ProgressBar;

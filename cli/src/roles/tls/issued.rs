@@ -5,6 +5,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context, Result};
 use dnc_meta::Issuer;
+use dnc_retry::RetryPolicy;
 use dnc_tls::{Certificate, Mode, Role, Source, Tls};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
@@ -77,7 +78,8 @@ impl Issued {
         );
         let of_first_ca = metrics::gauge!("dnc_certificate_of_first_ca");
         failing.set(0.0);
-        let (mut share, mut pause, mut next_try) = (rand::random_range(SHARE), PAUSE, Instant::now());
+        let (mut share, mut next_try) = (rand::random_range(SHARE), Instant::now());
+        let mut backoff = RetryPolicy::exact(PAUSE, LONGEST_PAUSE).backoff();
         loop {
             sleep(LOOK).await;
             let is_old = self.tls.certificates().0.is_some_and(|own| is_due(&own, share, SystemTime::now()));
@@ -85,13 +87,13 @@ impl Issued {
             of_first_ca.set(u8::from(is_of_first_ca));
             if is_of_first_ca && !is_old {
                 failing.set(0.0);
-                pause = PAUSE;
+                backoff.reset();
                 continue;
             }
             if Instant::now() < next_try {
                 continue;
             }
-            if !is_of_first_ca && pause > PAUSE {
+            if !is_of_first_ca && backoff.peek() > PAUSE {
                 warn!(
                     "the first CA in tls.ca has not signed the certificate of this process: put the voters' issuer_cert first there"
                 );
@@ -108,8 +110,7 @@ impl Issued {
                     warn!("the certificate of this process is not renewed yet: {why:#}");
                 }
             }
-            next_try = Instant::now() + pause;
-            pause = (pause * 2).min(LONGEST_PAUSE);
+            next_try = Instant::now() + backoff.next_delay();
         }
     }
 }

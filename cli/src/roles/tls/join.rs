@@ -10,6 +10,7 @@ use dnc_meta_client::{channel, describe};
 use dnc_proto::internal::certificate_service_client::CertificateServiceClient;
 use dnc_proto::internal::join_service_client::JoinServiceClient;
 use dnc_proto::internal::{IssuedCertificate, JoinRequest, RenewRequest};
+use dnc_retry::RetryPolicy;
 use dnc_tls::issue::Request;
 use dnc_tls::{CaFile, Certificate, Mode, Role, Tls};
 use tokio::time::{Instant, sleep, timeout};
@@ -23,9 +24,8 @@ use crate::cert::files;
 
 /// Time for one voter to answer, the opening of the connection included.
 const ANSWER: Duration = Duration::from_secs(5);
-/// Pause until all are asked again; it doubles up to the longest.
-const PAUSE: Duration = Duration::from_millis(500);
-const LONGEST_PAUSE: Duration = Duration::from_secs(10);
+/// Delays between requests for the first certificate.
+const RETRY: RetryPolicy = RetryPolicy::jittered(Duration::from_millis(500), Duration::from_secs(10));
 /// It is said again this often that the process waits.
 const REMIND: Duration = Duration::from_secs(60);
 
@@ -88,7 +88,7 @@ impl Member {
 
     /// Asks until a voter issues the first certificate.
     pub async fn join(self) -> Issued {
-        let (mut pause, mut told) = (PAUSE, None::<Instant>);
+        let (mut backoff, mut told) = (RETRY.backoff(), None::<Instant>);
         loop {
             let why = match self.ask().await.and_then(|pem| self.take(pem)) {
                 Ok(issued) => {
@@ -101,8 +101,7 @@ impl Member {
                 warn!("this {} waits for a meta voter to issue its certificate: {why:#}", self.role());
                 told = Some(Instant::now());
             }
-            sleep(pause.mul_f64(rand::random_range(0.75..1.25))).await;
-            pause = (pause * 2).min(LONGEST_PAUSE);
+            sleep(backoff.next_delay()).await;
         }
     }
 

@@ -7,6 +7,8 @@
 
 use std::sync::Arc;
 
+use dnc_clock as clock;
+use dnc_cluster::{SharedCluster, can_answer, decide};
 use dnc_core::block::BlockId;
 use dnc_core::catalog::{Catalog, Change};
 use dnc_core::command::Seal;
@@ -15,9 +17,6 @@ use dnc_core::query::{ShardAnswer, ShardQuery};
 use dnc_core::record::Table;
 use dnc_core::registry::{Content, Registry};
 use dnc_meta_client::Known;
-use dnc_read::clock;
-use dnc_read::cluster::{SharedCluster, can_answer};
-use dnc_read::decide;
 use jiff::Timestamp;
 use tokio::time::Instant;
 use uuid::Uuid;
@@ -181,7 +180,7 @@ impl Making<'_> {
     }
 
     /// Why a shard does not show a version.
-    fn gone(&self, registry: &Registry, version: VersionId, why: dnc_read::route::QueryError) -> Error {
+    fn gone(&self, registry: &Registry, version: VersionId, why: dnc_cluster::QueryError) -> Error {
         let known = self.cluster.known();
         let now = known.catalog.registries.get(&registry.id).and_then(|registry| registry.versions.get(&version));
         match now.and_then(|version| version.content()) {

@@ -4,12 +4,12 @@ use dnc_core::command::ShardRefusal;
 use dnc_core::ids::ShardId;
 use dnc_core::release::{LEVEL, VERSION};
 
+use dnc_cluster::decide::ChangeError;
+use dnc_cluster::{QueryError, WriteError};
+use dnc_core::failure::{Failure, Invalid, Kind};
+use dnc_keyring::BadKeyFile;
 use dnc_lists::import;
-use dnc_lists::keyring::BadKeyFile;
-use dnc_lists::sync::SourceError;
-use dnc_read::decide::ChangeError;
-use dnc_read::failure::{Failure, Invalid, Kind};
-use dnc_read::route::{QueryError, WriteError};
+use dnc_remote::SourceError;
 
 /// Why a backup was not made, verified or restored.
 #[derive(Debug, thiserror::Error)]

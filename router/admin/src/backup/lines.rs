@@ -17,9 +17,9 @@ use prost::Message;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use dnc_core::failure::Invalid;
 use dnc_optouts::exempt;
 use dnc_optouts::suppress::{number, read_entry, request_id, shown, time};
-use dnc_read::failure::Invalid;
 
 /// The names of tenants and registries, which numbers stand for in a catalog.
 #[derive(Clone, Debug, Default)]

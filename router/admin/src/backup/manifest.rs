@@ -3,11 +3,11 @@
 
 use std::collections::BTreeSet;
 
+use dnc_core::hex;
 use dnc_core::ids::{RegistryId, RequestId, VersionId};
 use dnc_core::record::Table;
 use dnc_core::release::LEVEL;
 use dnc_proto::v1;
-use dnc_read::answer::hex;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 

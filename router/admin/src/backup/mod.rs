@@ -24,9 +24,9 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
+use dnc_clock as clock;
+use dnc_cluster::SharedCluster;
 use dnc_proto::v1;
-use dnc_read::clock;
-use dnc_read::cluster::SharedCluster;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 

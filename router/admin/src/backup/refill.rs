@@ -3,13 +3,13 @@
 
 use std::collections::BTreeMap;
 
+use dnc_cluster::SharedCluster;
+use dnc_cluster::counting::shard_of;
 use dnc_core::block::{Block, BlockId};
 use dnc_core::command::{Edit, MAX_BATCH, MAX_RUN_BYTES, Seal, ShardCommand, ShardRefusal, ShardReply};
 use dnc_core::ids::{RegistryId, ShardId, VersionId};
 use dnc_core::record::{Record, Table};
 use dnc_optouts::suppress::{Format, Records};
-use dnc_read::cluster::SharedCluster;
-use dnc_read::counting::shard_of;
 use futures::{StreamExt, TryStreamExt};
 use tokio::time::Instant;
 

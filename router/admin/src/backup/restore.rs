@@ -8,6 +8,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use dnc_clock::now_ms;
+use dnc_cluster::{SharedCluster, can_answer, decide};
 use dnc_core::catalog::{Catalog, Change, Restored};
 use dnc_core::command::Seal;
 use dnc_core::ids::{RequestId, ShardId};
@@ -17,9 +19,6 @@ use dnc_core::registry::Registry;
 use dnc_lists::import::ImportOptions;
 use dnc_lists::import::ready::{self, Expected};
 use dnc_meta_client::Known;
-use dnc_read::clock::now_ms;
-use dnc_read::cluster::{SharedCluster, can_answer};
-use dnc_read::decide;
 use futures::{StreamExt, TryStreamExt};
 use tokio::time::Instant;
 

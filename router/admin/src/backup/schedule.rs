@@ -7,9 +7,9 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use dnc_clock::{self as clock, now_ms};
 use dnc_lists::schedule::{BadSchedule, Schedule};
 use dnc_proto::v1;
-use dnc_read::clock::{self, now_ms};
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use serde::{Deserialize, Serialize};

@@ -5,7 +5,7 @@
 
 use aes_gcm::aead::{Aead, Generate, KeyInit, Payload};
 use aes_gcm::{Aes256Gcm, Key, Nonce};
-use dnc_lists::keyring::Keyring;
+use dnc_keyring::Keyring;
 use zeroize::Zeroizing;
 
 /// What a sealed file begins with.

@@ -6,11 +6,11 @@ use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use dnc_lists::keyring::Keyring;
-use dnc_lists::sync::{NOT_ALLOWED, RateLimit, SourceLocation, SyncOptions, bucket, object_storage_cause as cause};
-use dnc_meta::owner::{self, Owner};
-use dnc_read::answer::hex;
-use dnc_read::failure::Invalid;
+use dnc_core::failure::Invalid;
+use dnc_core::hex;
+use dnc_data_dir::Owner;
+use dnc_keyring::Keyring;
+use dnc_remote::{Location, NOT_ALLOWED, RateLimit, SyncOptions, bucket, object_storage_cause as cause};
 use futures::{StreamExt, TryStreamExt};
 use opendal::layers::TimeoutLayer;
 use opendal::options::{ListOptions, ReaderOptions, WriteOptions};
@@ -85,7 +85,7 @@ impl Store {
 
     async fn at(url: &str, key: Option<&str>, options: &SyncOptions, to_write: bool) -> Result<Self, Error> {
         let bad = |why: &str| Error::Invalid(Invalid::new("place", why));
-        let place = SourceLocation::parse(url).map_err(|why| bad(&why.to_string()))?;
+        let place = Location::parse(url).map_err(|why| bad(&why.to_string()))?;
         if !options.allows(&place) {
             return Err(bad(NOT_ALLOWED));
         }
@@ -290,9 +290,12 @@ fn sweep(writing: &Path) -> std::io::Result<()> {
 
 /// Why a folder is no place for backups, if a voter or a node has its data there: one that gives its data up would take them along.
 async fn data_folder(path: PathBuf) -> Option<String> {
-    let found = tokio::task::spawn_blocking(move || owner::find(&path)).await.ok()?;
+    let look = move || (dnc_data_dir::find(&path, |_| Vec::new()), dnc_data_dir::has_store(&path));
+    let (found, has_store) = tokio::task::spawn_blocking(look).await.ok()?;
     match found.map(|found| found.first().map(|found| found.owner)) {
-        Ok(None | Some(Owner::Backups)) => None,
+        Ok(None | Some(Owner::Backups)) => {
+            has_store.then(|| "it is the data folder of a meta voter or a node; make another one for backups".into())
+        }
         Ok(Some(theirs)) => Some(format!("it is the data folder of {theirs}; make another one for backups")),
         Err(newer) => Some(newer.to_string()),
     }

@@ -1,7 +1,7 @@
 //! Backups listed, and compared with their checksums.
 
+use dnc_core::failure::Invalid;
 use dnc_proto::v1;
-use dnc_read::failure::Invalid;
 
 use super::error::Error;
 use super::manifest::{BadManifest, MANIFEST, Manifest, is_backup_name};

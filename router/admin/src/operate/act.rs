@@ -3,14 +3,14 @@
 //! A plan is checked before anything is changed. Then the node gets its duty, so that no other plan gives it replicas,
 //! and the plan is adopted; if the meta group refuses that, the duty is taken back. The meta group does the rest.
 
+use dnc_clock::now_ms;
+use dnc_cluster::can_answer;
+use dnc_cluster::decide::{self, ChangeError};
 use dnc_core::catalog::{Change, Duty, Purpose, Refusal};
+use dnc_core::failure::Invalid;
 use dnc_core::ids::{BadRequestId, NodeId, RequestId};
 use dnc_core::moving;
 use dnc_proto::v1;
-use dnc_read::clock::now_ms;
-use dnc_read::cluster::can_answer;
-use dnc_read::decide::{self, ChangeError};
-use dnc_read::failure::Invalid;
 use tokio::time::Instant;
 use tracing::{info, warn};
 use uuid::Uuid;

@@ -1,7 +1,7 @@
 //! Whose clock is wrong, and by how much. Pure.
 
+use dnc_clock::compare::{ClockComparison, ClockOffset, TOLERANCE_MS};
 use dnc_proto::internal::{Router, VotersResponse};
-use dnc_read::clock::compare::{ClockComparison, ClockOffset, TOLERANCE_MS};
 
 use super::health::{Problem, Severity};
 
@@ -36,9 +36,9 @@ fn problem(whose: &str, off: ClockOffset) -> Problem {
 
 #[cfg(test)]
 mod tests {
+    use dnc_clock::compare::compare;
+    use dnc_cluster::testing::clocks_of_nodes;
     use dnc_proto::internal::VoterSeen;
-    use dnc_read::clock::compare::compare;
-    use dnc_read::testing::clocks_of_nodes;
 
     use super::*;
 
@@ -46,7 +46,7 @@ mod tests {
     const DAY: u64 = 86_400_000;
 
     fn named(own_ms: u64, nodes: [Option<u64>; 3], voters: Option<&VotersResponse>) -> Vec<String> {
-        let problems = problems(compare(own_ms, &clocks_of_nodes(nodes)).as_ref(), voters);
+        let problems = problems(compare(own_ms, &dnc_cluster::node_clocks(&clocks_of_nodes(nodes))).as_ref(), voters);
         problems.into_iter().map(|problem| problem.what.split(';').next().unwrap_or_default().to_owned()).collect()
     }
 

@@ -4,7 +4,7 @@ use dnc_core::catalog::{Catalog, Change, Decision, Founding, NodeAddresses, Shar
 use dnc_core::ids::NodeId;
 use dnc_proto::internal as wire;
 
-use dnc_read::route::NodeReplicas;
+use dnc_cluster::NodeReplicas;
 
 /// What the nodes of a cluster say.
 pub struct Stand {

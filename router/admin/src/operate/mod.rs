@@ -24,18 +24,17 @@ mod why;
 use std::sync::Arc;
 use std::time::Duration;
 
+use dnc_clock::{self as clock, now_ms};
+use dnc_cluster::decide::ChangeError;
+use dnc_cluster::{NodeReplicas, SharedCluster, can_answer};
 use dnc_core::catalog::Duty;
+use dnc_core::failure::{Failure, Invalid, Kind};
 use dnc_core::ids::{NodeId, ShardId};
 use dnc_core::moving::{self, plan::Impossible};
 use dnc_core::number::PhoneNumber;
 use dnc_meta_client::Known;
 use dnc_proto::v1;
 use dnc_proto::v1::explain_request::What;
-use dnc_read::clock::{self, now_ms};
-use dnc_read::cluster::{SharedCluster, can_answer};
-use dnc_read::decide::ChangeError;
-use dnc_read::failure::{Failure, Invalid, Kind};
-use dnc_read::route::NodeReplicas;
 use tokio::time::Instant;
 
 use self::forecast::{DesiredDuties, Forecast, outlook};
@@ -142,7 +141,10 @@ impl Operators {
         let (asked, voters) = tokio::join!(self.ask(), self.cluster.voters());
         let members = upgrade::members(&asked.known.catalog, &voters, &asked.nodes);
         let mut others = voters::problems(&voters);
-        others.extend(clocks::problems(clock::process().compare(&asked.nodes).as_ref(), voters.as_ref().ok()));
+        others.extend(clocks::problems(
+            clock::process().compare(&dnc_cluster::node_clocks(&asked.nodes)).as_ref(),
+            voters.as_ref().ok(),
+        ));
         v1::ClusterStatus { members, ..overview::status(&asked.picture(), others, now_ms()) }
     }
 

@@ -6,9 +6,9 @@
 
 use std::collections::BTreeSet;
 
+use dnc_clock as clock;
 use dnc_core::catalog::{Move, PastPlan, Plan};
 use dnc_proto::v1;
-use dnc_read::clock;
 
 use super::forecast::{expected_ms, senders};
 use super::overview::count;

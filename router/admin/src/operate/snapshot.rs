@@ -6,7 +6,7 @@ use dnc_core::catalog::Catalog;
 use dnc_core::ids::{NodeId, ShardId};
 use dnc_proto::internal as wire;
 
-use dnc_read::route::NodeReplicas;
+use dnc_cluster::NodeReplicas;
 
 /// What a suppression takes to send, estimated, in bytes.
 const SUPPRESSION: u64 = 200;

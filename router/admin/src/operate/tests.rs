@@ -1,8 +1,8 @@
 //! Operators against a cluster that answers on demand: what is refused changes nothing, what is repeated is done once.
 
+use dnc_cluster::testing::{Fake, Lost};
 use dnc_core::catalog::{Change, NodeAddresses};
 use dnc_core::ids::RequestId;
-use dnc_read::testing::{Fake, Lost};
 
 use super::fixture::Stand;
 use super::*;

@@ -4,13 +4,12 @@
 
 use std::time::Duration;
 
+use dnc_cluster::{NodeReplicas, decide};
 use dnc_core::catalog::{Catalog, Change, Duty};
 use dnc_core::release::next_level;
 use dnc_proto::internal::{self as wire, VotersResponse};
 use dnc_proto::v1;
 use dnc_read::answer::at;
-use dnc_read::decide;
-use dnc_read::route::NodeReplicas;
 use tracing::info;
 
 use super::{Error, Operators};
@@ -122,10 +121,10 @@ fn to_do(member: &v1::ClusterMember, newest: &v1::ClusterMember) -> String {
 
 #[cfg(test)]
 mod tests {
+    use dnc_cluster::testing::Fake;
+    use dnc_core::failure::{Failure, Kind};
     use dnc_core::release::Release;
     use dnc_proto::internal::{Router, VoterSeen};
-    use dnc_read::failure::{Failure, Kind};
-    use dnc_read::testing::Fake;
 
     use super::super::fixture::{change, four};
     use super::*;

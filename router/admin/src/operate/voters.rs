@@ -2,10 +2,10 @@
 //!
 //! Whether they may is decided by the voter that leads the others (`dnc_meta`).
 
+use dnc_cluster::decide;
 use dnc_meta_client::VoterChange;
 use dnc_proto::internal::{VoterSeen, VoterState, VotersResponse};
 use dnc_proto::v1;
-use dnc_read::decide;
 use tokio::time::Instant;
 use tracing::warn;
 
@@ -169,8 +169,8 @@ fn of_voter(seen: &VoterSeen, without: &str) -> Option<Problem> {
 
 #[cfg(test)]
 mod tests {
-    use dnc_read::failure::{Failure, Kind};
-    use dnc_read::testing::Fake;
+    use dnc_cluster::testing::Fake;
+    use dnc_core::failure::{Failure, Kind};
 
     use super::*;
 

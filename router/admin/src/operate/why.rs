@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use dnc_clock as clock;
 use dnc_core::catalog::{Duty, Move, Node};
 use dnc_core::ids::{NodeId, Position, ShardId};
 use dnc_core::moving::step::{self, Step, Taker, Waiting};
 use dnc_proto::internal as wire;
 use dnc_proto::v1;
-use dnc_read::clock;
 
 use super::health::{self, Severity, named};
 use super::snapshot::{ClusterSnapshot, Shard, State};

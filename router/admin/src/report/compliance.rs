@@ -1,8 +1,8 @@
 //! What was checked in a period: the record that an auditor asks for.
 
+use dnc_clock::today;
 use dnc_core::counts::Counts;
 use dnc_proto::v1;
-use dnc_read::clock::today;
 
 use super::lists::{age, count, syncs, told};
 use super::{Error, Period, ReportScope, Reports, mean_ms, share};

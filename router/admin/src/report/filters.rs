@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use dnc_cluster::NodeReplicas;
+use dnc_core::failure::Invalid;
 use dnc_proto::{internal as wire, v1};
-use dnc_read::failure::Invalid;
-use dnc_read::route::NodeReplicas;
 use tokio::time::Instant;
 
 use super::lists::count;

@@ -1,10 +1,10 @@
 //! Lists and their syncs, as a tenant may know of them.
 
+use dnc_clock::time;
 use dnc_core::catalog::Catalog;
 use dnc_core::registry::{Coverage, Registry, SyncRecord};
 use dnc_core::tenant::{AreaSet, Holds};
 use dnc_proto::v1;
-use dnc_read::clock::time;
 use jiff::civil::Date;
 
 use super::{Period, ReportScope};

@@ -15,15 +15,14 @@ mod tests;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use dnc_cluster::counting::{CheckCounters, shard_of};
+use dnc_cluster::{QueryError, SharedCluster, can_answer};
 use dnc_core::catalog::Catalog;
 use dnc_core::counts::Counts;
+use dnc_core::failure::{Failure, Invalid, Kind};
 use dnc_core::ids::{ShardId, TenantId};
 use dnc_core::query::{ShardAnswer, ShardQuery};
 use dnc_core::tenant::DEFAULT_TENANT_ID;
-use dnc_read::cluster::{SharedCluster, can_answer};
-use dnc_read::counting::{CheckCounters, shard_of};
-use dnc_read::failure::{Failure, Invalid, Kind};
-use dnc_read::route::QueryError;
 use futures::{StreamExt, TryStreamExt};
 use jiff::civil::Date;
 use tokio::time::Instant;

@@ -2,7 +2,7 @@
 
 use jiff::civil::Date;
 
-use dnc_read::failure::Invalid;
+use dnc_core::failure::Invalid;
 
 /// Most days in one report.
 pub const MAX_DAYS: i32 = 400;

@@ -1,9 +1,9 @@
 //! What is held now, and what was checked today.
 
+use dnc_clock::{now_ms, time, today};
 use dnc_core::catalog::Catalog;
 use dnc_core::registry::Registry;
 use dnc_proto::v1;
-use dnc_read::clock::{now_ms, time, today};
 
 use super::filters::total;
 use super::lists::{sync, told};

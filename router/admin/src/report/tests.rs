@@ -3,15 +3,15 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use dnc_clock::{now_ms, today};
+use dnc_cluster::testing::{Fake, SHARDS, Written};
+use dnc_cluster::{NodeReplicas, NodeWarmed};
 use dnc_core::catalog::{Change, Decision, NewRegistry};
 use dnc_core::counts::Counts;
 use dnc_core::ids::{RegistryId, TenantId};
 use dnc_core::registry::{Claim, Content, Coverage, LoadReport, Outcome, RegistryKind, Source, SyncRecord, Trigger};
 use dnc_core::tenant::{AreaSet, Holds, Requires, Terms};
 use dnc_proto::internal::{Replica, ReplicasResponse, Warmed};
-use dnc_read::clock::{now_ms, today};
-use dnc_read::route::{NodeReplicas, NodeWarmed};
-use dnc_read::testing::{Fake, SHARDS, Written};
 use jiff::civil::{Date, date};
 
 use super::*;

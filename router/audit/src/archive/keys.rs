@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use dnc_lists::keyring::Keyring;
+use dnc_keyring::Keyring;
 use dnc_proof::block::Key;
 use dnc_proof::merkle::{self, Hash};
 use dnc_proof::note::{Role, SigningKey};

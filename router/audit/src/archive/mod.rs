@@ -17,10 +17,10 @@ mod walk;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dnc_lists::keyring::Keyring;
-use dnc_lists::sync::SyncOptions;
+use dnc_core::failure::Invalid;
+use dnc_keyring::Keyring;
 use dnc_proof::block::Block;
-use dnc_read::failure::Invalid;
+use dnc_remote::SyncOptions;
 use jiff::civil::Date;
 
 use self::keys::Keys;

@@ -3,9 +3,9 @@
 use std::fmt;
 use std::str::FromStr;
 
+use dnc_core::failure::Invalid;
 use dnc_proof::entry::Shelf;
 use dnc_proof::merkle::Hash;
-use dnc_read::failure::Invalid;
 use jiff::civil::Date;
 
 /// The folder of all blocks.

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use dnc_lists::sync::{SourceLocation, SyncOptions, lockable_bucket, object_storage_cause};
-use dnc_read::failure::Invalid;
+use dnc_core::failure::Invalid;
+use dnc_remote::{Location, SyncOptions, lockable_bucket, object_storage_cause};
 use opendal::Operator;
 use opendal::options::WriteOptions;
 use tokio::sync::Semaphore;
@@ -45,7 +45,7 @@ impl Place {
     /// The place of a setting: `file:///folder`, or `s3://bucket/path` with the environment's keys.
     pub fn at(setting: &'static str, url: &str, reaching: &SyncOptions) -> Result<Place, Invalid> {
         let none = || Invalid::new(setting, "must be file:///folder or s3://bucket/path");
-        let location = SourceLocation::parse(url).map_err(|_| none())?;
+        let location = Location::parse(url).map_err(|_| none())?;
         match location.scheme() {
             "file" => Ok(Place::folder(&location.url().to_file_path().map_err(|()| none())?)),
             "s3" => {

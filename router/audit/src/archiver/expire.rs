@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use dnc_cluster::decide;
 use dnc_core::catalog::Change;
 use dnc_proof::entry::{Kind, Shelf, Statement};
-use dnc_read::decide;
 use jiff::civil::Date;
 
 use super::Archiver;

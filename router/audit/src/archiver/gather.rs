@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use dnc_cluster::SharedCluster;
 use dnc_core::audit::Actor;
 use dnc_core::catalog::Catalog;
 use dnc_core::codec;
@@ -12,7 +13,6 @@ use dnc_planted::Bug;
 use dnc_proof::entry::{Kind, Shelf, Statement};
 use dnc_proof::facts::{Context, Fact, Outcome};
 use dnc_proof::records::{Builder, Record, Records};
-use dnc_read::cluster::SharedCluster;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use tokio::time::Instant;

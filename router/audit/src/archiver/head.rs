@@ -5,11 +5,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use dnc_cluster::{SharedCluster, cells};
 use dnc_core::cell::CellName;
 use dnc_core::ids::{Position, ShardId};
 use dnc_proof::merkle::Tree;
-use dnc_read::cells;
-use dnc_read::cluster::SharedCluster;
 use serde::{Deserialize, Serialize};
 
 use super::runs::Runs;

@@ -15,11 +15,12 @@ mod witnesses;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dnc_lists::sync::SyncOptions;
+use dnc_clock::{self as clock, now_ms};
+use dnc_cluster::SharedCluster;
 use dnc_proof::checkpoint::Checkpoint;
 use dnc_proof::entry::Statement;
-use dnc_read::clock::{self, now_ms};
-use dnc_read::cluster::SharedCluster;
+use dnc_remote::SyncOptions;
+use dnc_retry::RetryPolicy;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -95,15 +96,18 @@ impl Archiver {
     }
 
     async fn keep_archiving(&self) {
-        let mut pause = PAUSE;
+        let mut backoff = RetryPolicy::exact((PAUSE * 2).min(self.every), self.every).backoff();
         loop {
             let before = self.cluster.known();
             let done = self.regular_round().await;
             self.note(done.as_ref().err());
-            pause = match done {
+            let pause = match done {
                 Ok(Some(Round { more: true, .. })) => continue,
-                Ok(Some(Round { records: gather::FULL.., .. })) => PAUSE,
-                _ => (pause * 2).min(self.every),
+                Ok(Some(Round { records: gather::FULL.., .. })) => {
+                    backoff.reset();
+                    PAUSE
+                }
+                _ => backoff.next_delay(),
             };
             // A log is opened as soon as that can be done: what comes before it is not recorded.
             let was = (before.catalog.level, before.catalog.audit.log.is_some());

@@ -1,12 +1,12 @@
 //! Finds the log that the cluster records into, or opens it; and makes sure that the archive has all that was decided.
 
+use dnc_cluster::can_answer;
+use dnc_cluster::decide::{self, ChangeError};
 use dnc_core::audit;
 use dnc_core::catalog::{Change, Refusal};
 use dnc_proof::checkpoint::Checkpoint;
 use dnc_proof::merkle::Tree;
 use dnc_proof::note::SigningKey;
-use dnc_read::cluster::can_answer;
-use dnc_read::decide::{self, ChangeError};
 
 use super::Archiver;
 use super::head::Head;

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use dnc_clock::now_ms;
 use dnc_core::catalog::Change;
 use dnc_core::command::ShardCommand;
 use dnc_core::ids::ShardId;
@@ -13,7 +14,6 @@ use dnc_proof::block::{self, Sealed};
 use dnc_proof::entry::{BlockEntry, Entry, Shelf, Statement};
 use dnc_proof::merkle;
 use dnc_proof::records::Records;
-use dnc_read::clock::now_ms;
 use futures::{StreamExt, TryStreamExt, stream};
 use tokio::time::Instant;
 

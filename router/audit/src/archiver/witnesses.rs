@@ -3,11 +3,11 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use dnc_lists::sync::{SyncOptions, client};
+use dnc_core::failure::Invalid;
 use dnc_proof::checkpoint::Checkpoint;
 use dnc_proof::note::{PublicKey, Role};
 use dnc_proof::{merkle, witness};
-use dnc_read::failure::Invalid;
+use dnc_remote::{SyncOptions, client};
 use futures::future::join_all;
 use reqwest::{Client, StatusCode, Url};
 

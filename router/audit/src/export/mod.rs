@@ -4,9 +4,9 @@ mod parquet;
 
 use std::str::FromStr;
 
-use dnc_core::spreadsheet::harmless;
+use dnc_core::failure::Invalid;
+use dnc_files::spreadsheet::harmless;
 use dnc_proto::v1;
-use dnc_read::failure::Invalid;
 use futures::Stream;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -109,7 +109,7 @@ impl Audit {
         }
         let (log, behind) = self.read(&folder, "export", Instant::now() + CATCH_UP).await?;
         // A file cannot say that it lacks something. Records that wait are of today, unless something is badly wrong.
-        if behind && *filter.times.end() >= crate::words::midnight(dnc_read::clock::today()) {
+        if behind && *filter.times.end() >= crate::words::midnight(dnc_clock::today()) {
             return Err(Error::Behind);
         }
         let walk = self.walk(&log, filter.scope(&folder)).await?;

@@ -9,13 +9,13 @@ mod send;
 
 use std::sync::Arc;
 
+use dnc_cluster::SharedCluster;
 use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
 use dnc_core::verdict::Asker;
 use dnc_planted::Bug;
 use dnc_proof::entry::Kind;
 use dnc_proof::records::Records;
-use dnc_read::cluster::SharedCluster;
 use dnc_read::route::Judgements;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};

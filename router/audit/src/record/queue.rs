@@ -4,13 +4,13 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use dnc_clock::now_ms;
+use dnc_cluster::actor;
 use dnc_core::ids::TenantId;
 use dnc_core::verdict::{Cause, Verdict};
 use dnc_proof::entry::Kind;
 use dnc_proof::facts::{Context, Fact};
 use dnc_proof::records::Records;
-use dnc_read::actor;
-use dnc_read::clock::now_ms;
 use dnc_read::judgement::SharedJudgement;
 use foldhash::HashMap;
 

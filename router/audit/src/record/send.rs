@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use dnc_cluster::{SharedCluster, WriteError};
 use dnc_core::codec;
 use dnc_core::command::{ShardCommand, ShardReply};
 use dnc_core::ids::ShardId;
-use dnc_read::cluster::SharedCluster;
-use dnc_read::route::WriteError;
+use dnc_retry::RetryPolicy;
 use tokio::time::{Instant, sleep};
 
 use super::Inner;
@@ -20,9 +20,8 @@ pub const HEARTBEAT: Duration = Duration::from_secs(5);
 const ATTEMPT: Duration = Duration::from_millis(300);
 /// It doubles while answers do not come, up to this: a slow shard takes each attempt all the same.
 const MAX_ATTEMPT: Duration = Duration::from_secs(5);
-/// Pause after a shard has not taken one. Once all have had their turn it doubles, for a refused batch goes through the log too.
-const PAUSE: Duration = Duration::from_millis(20);
-const MAX_PAUSE: Duration = Duration::from_secs(2);
+/// Delays between attempts. They grow only after every shard has been tried.
+const RETRY: RetryPolicy = RetryPolicy::exact(Duration::from_millis(20), Duration::from_secs(2));
 /// After so many bytes the next shard has its turn.
 const TURN: usize = 4 << 20;
 
@@ -92,7 +91,7 @@ impl Sender {
         let Some(Encoded { bytes, .. }) = &self.sending else { return };
         let shards = self.cluster.known().catalog.shard_map.shards().max(1);
         let command = ShardCommand::Record { batch: bytes.clone(), room: self.room / u64::from(shards) };
-        let (mut limit, mut pause) = (ATTEMPT + Duration::from_micros(bytes.len() as u64), PAUSE);
+        let (mut limit, mut backoff) = (ATTEMPT + Duration::from_micros(bytes.len() as u64), RETRY.backoff());
         for attempt in 1u64.. {
             let (turn, taken) = self.turn;
             let shard = ShardId(turn % shards);
@@ -106,10 +105,7 @@ impl Sender {
             if matches!(written, Err(WriteError::Unknown(_))) {
                 limit = (limit * 2).min(MAX_ATTEMPT);
             }
-            if attempt > shards.into() {
-                pause = (pause * 2).min(MAX_PAUSE);
-            }
-            sleep(pause).await;
+            sleep(if attempt < shards.into() { backoff.peek() } else { backoff.next_delay() }).await;
         }
     }
 }

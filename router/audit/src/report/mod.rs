@@ -9,11 +9,11 @@ mod tally;
 
 use std::time::Duration;
 
+use dnc_clock::today;
+use dnc_core::failure::Invalid;
 use dnc_core::ids::TenantId;
 use dnc_proof::entry::{CLUSTER, Kind, Shelf};
 use dnc_proto::v1;
-use dnc_read::clock::today;
-use dnc_read::failure::Invalid;
 use jiff::Span;
 use tokio::time::Instant;
 

@@ -1,7 +1,7 @@
 //! No record is lost or is in the log twice, whoever fails when.
 
+use dnc_cluster::testing::Written;
 use dnc_core::catalog::{Change, Founding};
-use dnc_read::testing::Written;
 
 use super::*;
 

@@ -1,6 +1,6 @@
 //! Erasure, expiry and holds.
 
-use dnc_read::clock::today;
+use dnc_clock::today;
 
 use super::*;
 

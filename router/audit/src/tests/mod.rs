@@ -7,14 +7,14 @@ mod verifying;
 
 use std::path::{Path, PathBuf};
 
+use dnc_clock::now_ms;
+use dnc_cluster::testing::{Fake, clear, number};
 use dnc_core::tenant::DEFAULT_TENANT_ID;
 use dnc_core::verdict::{Asker, Judgement};
 use dnc_proof::note::PublicKey;
 use dnc_proof::proof::Proof;
 use dnc_proto::v1;
-use dnc_read::clock::now_ms;
 use dnc_read::route::Judgements;
-use dnc_read::testing::{Fake, clear, number};
 use tempfile::TempDir;
 use tokio::time::Instant;
 

@@ -1,8 +1,8 @@
 //! Searches, proofs, exports and reports.
 
+use dnc_clock::{time, today};
+use dnc_cluster::testing::listed;
 use dnc_core::verdict::{Cause, Verdict};
-use dnc_read::clock::{time, today};
-use dnc_read::testing::listed;
 use futures::TryStreamExt;
 use parquet::file::reader::{FileReader, SerializedFileReader};
 

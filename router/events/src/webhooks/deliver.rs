@@ -4,13 +4,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use dnc_clock::now_ms;
+use dnc_cluster::decide;
 use dnc_core::catalog::Change;
 use dnc_core::ids::TenantId;
 use dnc_core::webhook::{Direction, Outbound, Webhook};
-use dnc_lists::sync::http_cause;
 use dnc_proto::v1;
-use dnc_read::clock::now_ms;
-use dnc_read::decide;
+use dnc_remote::http_cause;
+use dnc_retry::RetryPolicy;
 use futures::FutureExt;
 use futures::future::try_join_all;
 use parking_lot::Mutex;
@@ -28,9 +29,8 @@ use crate::{Error, Message, Subscription, telemetry};
 /// Events that are sent before the cursor goes on, and requests at a time.
 const BATCH: usize = 256;
 const LANES: usize = 8;
-/// Pauses between attempts double from the first to the second; a target can ask for the third at most.
-const PAUSE: Duration = Duration::from_secs(1);
-const MAX_PAUSE: Duration = Duration::from_secs(600);
+/// Delays between attempts to deliver one event.
+const RETRY: RetryPolicy = RetryPolicy::jittered(Duration::from_secs(1), Duration::from_secs(600));
 const MAX_ASKED: Duration = Duration::from_secs(3_600);
 /// For so long a target may take nothing.
 const GIVE_UP_MS: u64 = 86_400_000;
@@ -114,7 +114,7 @@ impl Delivery {
 
     async fn send_all(&self, messages: Vec<Message>) -> Result<(), String> {
         for message in messages {
-            let mut pause = PAUSE;
+            let mut backoff = RETRY.backoff();
             while let Err(Failed { why, is_gone, asked }) = self.send(&message).await {
                 telemetry::attempt("failed");
                 let why: String = why.chars().take(MAX_WHY).collect();
@@ -126,9 +126,8 @@ impl Delivery {
                 match () {
                     () if is_gone => return Err(why),
                     () if now_ms() >= since_ms + GIVE_UP_MS => return Err(format!("it has failed for a day: {why}")),
-                    () => sleep(pause.mul_f64(rand::random_range(0.8..1.2)).max(asked.min(MAX_ASKED))).await,
+                    () => sleep(backoff.next_delay().max(asked.min(MAX_ASKED))).await,
                 }
-                pause = (pause * 2).min(MAX_PAUSE);
             }
             telemetry::attempt("taken");
         }

@@ -1,13 +1,12 @@
 //! STOP messages become opt-outs. A START removes none: it is no consent to be called.
 
+use dnc_clock::now_ms;
+use dnc_cluster::{actor, can_answer};
 use dnc_core::command::ShardRefusal;
 use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::suppression::MAX_TEXT;
 use dnc_core::webhook::{Direction, Inbound, Provider};
 use dnc_optouts::suppress::{self, Addition};
-use dnc_read::actor;
-use dnc_read::clock::now_ms;
-use dnc_read::cluster::can_answer;
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::providers::{Request, Text};

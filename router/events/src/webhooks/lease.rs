@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
+use dnc_cluster::cells;
 use dnc_core::catalog::Catalog;
 use dnc_core::cell::CellName;
 use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::webhook::{Direction, Outbound, Webhook};
-use dnc_read::cells;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::task::{AbortHandle, JoinSet};

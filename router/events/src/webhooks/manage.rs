@@ -1,15 +1,15 @@
 //! Webhooks are made, listed, changed and deleted.
 
+use dnc_clock::{now_ms, time};
+use dnc_cluster::{cells, decide};
 use dnc_core::catalog::{Change, Refusal};
 use dnc_core::cell::CellName;
+use dnc_core::failure::Invalid;
 use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::registry::check_name;
 use dnc_core::webhook::{Direction, EventFilter, Inbound, Outbound, Provider, Webhook};
 use dnc_optouts::suppress;
 use dnc_proto::v1;
-use dnc_read::clock::{now_ms, time};
-use dnc_read::failure::Invalid;
-use dnc_read::{cells, decide};
 
 use super::lease::Deliveries;
 use super::{Of, Webhooks, providers, shown, sign};

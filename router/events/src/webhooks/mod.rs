@@ -16,12 +16,12 @@ mod tests;
 
 use std::sync::Arc;
 
+use dnc_cluster::SharedCluster;
 use dnc_core::ids::RequestId;
 use dnc_core::webhook::EventFilter;
-use dnc_lists::secrets::{Owner, Secrets};
+use dnc_keyring::secrets::{Owner, Secrets};
 use dnc_optouts::suppress::Suppressions;
 use dnc_proto::v1;
-use dnc_read::cluster::SharedCluster;
 
 pub use self::providers::Request;
 use self::target::Targets;

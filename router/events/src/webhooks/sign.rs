@@ -2,7 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use dnc_read::failure::Invalid;
+use dnc_core::failure::Invalid;
 use ring::hmac;
 
 const PREFIX: &str = "whsec_";

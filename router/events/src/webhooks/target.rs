@@ -5,8 +5,8 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, LazyLock, OnceLock};
 use std::time::Duration;
 
-use dnc_lists::sync::http_cause;
-use dnc_read::failure::Invalid;
+use dnc_core::failure::Invalid;
+use dnc_remote::http_cause;
 use ipnet::IpNet;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use reqwest::{Client, RequestBuilder, Url, redirect};

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use dnc_cluster::testing::Fake;
 use dnc_core::catalog::Change;
 use dnc_core::tenant::DEFAULT_TENANT_ID;
 use dnc_core::webhook::{Direction, Inbound, Provider};
-use dnc_read::testing::Fake;
 use http::{HeaderMap, HeaderName};
 use ring::signature::{Ed25519KeyPair, KeyPair};
 use tokio::sync::mpsc;
@@ -126,7 +126,7 @@ async fn target() -> (u16, mpsc::Receiver<(HeaderMap, String)>) {
 async fn a_name_that_leads_inside_is_not_connected_to() {
     let (port, _taken) = target().await;
     let request = Targets::new(&[]).post(&format!("https://localhost:{port}/")).expect("a name says nothing yet");
-    assert!(dnc_lists::sync::http_cause(request.send().await.expect_err("it is inside")).contains("private_targets"));
+    assert!(dnc_remote::http_cause(request.send().await.expect_err("it is inside")).contains("private_targets"));
 }
 
 #[tokio::test]

@@ -5,11 +5,11 @@
 
 use std::time::Duration;
 
+use dnc_clock::now_ms;
 use dnc_core::catalog::{Change, Decision, Refusal};
 use dnc_core::ids::VersionId;
 use dnc_core::registry::{Content, Objection, Outcome, Registry, SyncRecord, Trigger, VersionState};
 use dnc_meta_client::ProposeError;
-use dnc_read::clock::now_ms;
 use tokio::time::Instant;
 use tracing::{info, warn};
 use uuid::Uuid;

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use dnc_core::command::{Edit, MAX_RUN_BYTES};
-use dnc_core::listfile::{BlockChange, Settled};
+use dnc_files::{BlockChange, Settled};
 
 use super::error::Error;
 use super::plan::{self, Plan};

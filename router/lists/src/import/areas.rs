@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use dnc_core::area::Area;
 use dnc_core::block::{Block, BlockId};
 use dnc_core::command::Changed;
-use dnc_core::listfile::Settled;
 use dnc_core::registry::{Content, Guard, Objection};
+use dnc_files::Settled;
 use dnc_proto::v1;
 
 use super::scope::Scope;

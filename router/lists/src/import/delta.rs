@@ -1,8 +1,8 @@
 //! How a version is made of the one before: what the load speaks for is replaced, or it is edited. Pure.
 
 use dnc_core::block::{Block, BlockId};
-use dnc_core::listfile::{BlockChange, Settled};
 use dnc_core::registry::Coverage;
+use dnc_files::{BlockChange, Settled};
 
 use super::areas::{self, Counts};
 use super::read::{Entries, Lists};

@@ -3,14 +3,14 @@
 use std::error::Error as _;
 use std::fmt::Write;
 
+use dnc_cluster::WriteError;
 use dnc_core::catalog::Refusal;
 use dnc_core::command::ShardRefusal;
+use dnc_core::failure::{Failure, Invalid, Kind};
 use dnc_core::ids::{ShardId, VersionId};
-use dnc_core::listfile::{AmbiguousChange, ListFileError};
 use dnc_core::registry::{Objection, RegistryKind};
+use dnc_files::{AmbiguousChange, ListFileError};
 use dnc_proto::v1;
-use dnc_read::failure::{Failure, Invalid, Kind};
-use dnc_read::route::WriteError;
 
 use super::show;
 

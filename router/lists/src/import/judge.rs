@@ -147,8 +147,8 @@ fn pairs<'a>(loaded: &'a Coverage, before: Option<&'a Coverage>) -> Vec<(Option<
 
 #[cfg(test)]
 mod tests {
-    use dnc_core::listfile::Settled;
     use dnc_core::registry::{LoadReport, Moment};
+    use dnc_files::Settled;
     use jiff::civil::date;
 
     use super::*;

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use dnc_clock as clock;
 use dnc_core::area::Area;
 use dnc_core::place;
 use dnc_core::registry::{Content, Coverage, LoadReport, Objection, Registry};
 use dnc_planted::Bug;
 use dnc_proto::v1;
-use dnc_read::clock;
 use futures::FutureExt;
 use tokio::time::Instant;
 

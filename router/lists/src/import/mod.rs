@@ -39,14 +39,14 @@ use std::fs::File;
 use std::sync::Arc;
 use std::time::Duration;
 
+use dnc_clock::{now_ms, today};
+use dnc_cluster::{SharedCluster, can_answer};
 use dnc_core::catalog::Refusal;
 use dnc_core::ids::RegistryId;
-use dnc_core::listfile::ListKind;
+use dnc_core::privacy::{log_key, masked};
 use dnc_core::registry::{Registry, Trigger};
+use dnc_files::ListKind;
 use dnc_proto::v1;
-use dnc_read::clock::{now_ms, today};
-use dnc_read::cluster::{SharedCluster, can_answer};
-use dnc_read::privacy::{log_key, masked};
 use futures::future::BoxFuture;
 use futures::{FutureExt, Stream};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};

@@ -16,8 +16,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 use uuid::Uuid;
 
-use dnc_read::cluster::SharedCluster;
-use dnc_read::route::WriteError;
+use dnc_cluster::{SharedCluster, WriteError};
 
 /// Time between two rounds, if nothing was activated here: at least, and by how much more at most.
 const ROUND: Duration = Duration::from_secs(300);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use dnc_core::block::{Block, BlockId, BlockSetBuilder, TooManyBlocks};
-use dnc_core::listfile::{self, Changes, Entry, FileSummary, Latest, ListKind, Rejects, SinkError, TooManyChanges};
+use dnc_files::{Changes, Entry, FileSummary, Latest, ListKind, Rejects, SinkError, TooManyChanges};
 use dnc_proto::v1;
 
 use super::Progress;
@@ -18,7 +18,7 @@ use crate::spool::Received;
 #[derive(Clone, Debug)]
 pub struct How {
     /// Each file; the bad lines to put up with are those of all files together.
-    pub options: listfile::Options,
+    pub options: dnc_files::Options,
     /// Most blocks.
     pub max_blocks: usize,
     /// Most changes.
@@ -87,9 +87,9 @@ pub async fn read(files: Vec<Received>, how: How, progress: &Progress) -> Result
 }
 
 /// What a file is, by its beginning. It is left at its beginning.
-pub fn kind(name: &str, mut file: File, options: &listfile::Options) -> Option<ListKind> {
+pub fn kind(name: &str, mut file: File, options: &dnc_files::Options) -> Option<ListKind> {
     let kind =
-        listfile::preview(name, &mut file, options, 1).ok().and_then(|preview| Some(preview.files.first()?.kind));
+        dnc_files::preview(name, &mut file, options, 1).ok().and_then(|preview| Some(preview.files.first()?.kind));
     file.seek(SeekFrom::Start(0)).ok()?;
     kind
 }
@@ -110,11 +110,11 @@ fn read_all(files: Vec<Received>, how: &How, progress: &Progress, stop: &AtomicB
     let mut before = 0;
     for mut file in files {
         if how.preview && lists.previews.len() < show::MAX_PREVIEWS {
-            let preview = listfile::preview(&file.name, &mut file.file, &how.options, show::PREVIEW_ROWS)?;
+            let preview = dnc_files::preview(&file.name, &mut file.file, &how.options, show::PREVIEW_ROWS)?;
             let room = show::MAX_PREVIEWS - lists.previews.len();
             lists.previews.extend(preview.files.iter().take(room).map(show::preview));
         }
-        let options = listfile::Options {
+        let options = dnc_files::Options {
             max_bad_lines: how.options.max_bad_lines.saturating_sub(lists.failed),
             ..how.options.clone()
         };
@@ -136,7 +136,7 @@ fn read_all(files: Vec<Received>, how: &How, progress: &Progress, stop: &AtomicB
         };
         let mut advance = |position: u64| progress.done(before + position);
         let summary =
-            listfile::read(&file.name, &mut file.file, &options, &mut sink, &mut advance).map_err(sort_out)?;
+            dnc_files::read(&file.name, &mut file.file, &options, &mut sink, &mut advance).map_err(sort_out)?;
         if *kind.get_or_insert(summary.kind) != summary.kind {
             return Err(Error::MixedKinds(file.name));
         }
@@ -161,12 +161,12 @@ fn read_all(files: Vec<Received>, how: &How, progress: &Progress, stop: &AtomicB
 }
 
 /// Tells what this module's own sink failed with from what is wrong with a file.
-fn sort_out(error: listfile::ListFileError) -> Error {
+fn sort_out(error: dnc_files::ListFileError) -> Error {
     match error {
-        listfile::ListFileError::Sink(why) if why.is::<TooManyBlocks>() || why.is::<TooManyChanges>() => {
+        dnc_files::ListFileError::Sink(why) if why.is::<TooManyBlocks>() || why.is::<TooManyChanges>() => {
             Error::TooLarge(format!("{why}; nothing was changed"))
         }
-        listfile::ListFileError::Sink(_) => Error::CallerLeft,
+        dnc_files::ListFileError::Sink(_) => Error::CallerLeft,
         other => Error::List(other),
     }
 }

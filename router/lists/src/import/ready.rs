@@ -3,23 +3,20 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use dnc_cluster::{NodeVersionStatus, SharedCluster};
 use dnc_core::catalog::ShardMap;
 use dnc_core::command::Seal;
 use dnc_core::ids::{NodeId, RegistryId, ShardId, VersionId};
 use dnc_core::registry::Content;
-use dnc_read::cluster::SharedCluster;
-use dnc_read::route::NodeVersionStatus;
+use dnc_retry::RetryPolicy;
 use tokio::time::Instant;
 
 use super::error::Error;
 
 /// Time for one round of questions.
 const ROUND: Duration = Duration::from_secs(3);
-/// Time between the first two rounds; each later one is twice as long as the one before, up to [`PAUSE_MAX`]. What is
-/// left to do after a change list takes some milliseconds, after a whole list seconds.
-const PAUSE: Duration = Duration::from_millis(25);
-/// The longest time between rounds.
-const PAUSE_MAX: Duration = Duration::from_millis(200);
+/// Delays between two status polls.
+const RETRY: RetryPolicy = RetryPolicy::exact(Duration::from_millis(25), Duration::from_millis(200));
 
 /// What the replicas must have.
 #[derive(Clone, Copy, Debug)]
@@ -55,8 +52,9 @@ pub async fn wait(
     expected: Expected<'_>,
     deadline: Instant,
 ) -> Result<(), Error> {
-    let mut pause = PAUSE;
+    let mut backoff = RETRY.backoff();
     loop {
+        let pause = backoff.next_delay();
         let round = deadline.min(Instant::now() + ROUND);
         let statuses = cluster.version_status(registry, version, round).await;
         let map = &cluster.known().catalog.shard_map;
@@ -75,7 +73,6 @@ pub async fn wait(
             }
             Standing::Waiting(_) => tokio::time::sleep(pause).await,
         }
-        pause = PAUSE_MAX.min(pause * 2);
     }
 }
 

@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use dnc_core::failure::Invalid;
 use dnc_proto::v1;
 use dnc_proto::v1::import_request::Part;
-use dnc_read::failure::Invalid;
 use futures::{Stream, StreamExt};
 use tonic::Status;
 

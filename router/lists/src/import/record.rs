@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use dnc_clock::now_ms;
+use dnc_cluster::SharedCluster;
 use dnc_core::catalog::Change;
 use dnc_core::ids::{RegistryId, VersionId};
 use dnc_core::registry::{Outcome, SyncRecord, Trigger};
 use dnc_proto::v1;
-use dnc_read::clock::now_ms;
-use dnc_read::cluster::SharedCluster;
 use tracing::warn;
 
 use super::error::Error;

@@ -1,8 +1,8 @@
 //! What a load did, or would do, as its caller is told.
 
 use dnc_core::ids::VersionId;
-use dnc_core::listfile::ListKind;
 use dnc_core::registry::{Content, LoadReport, Objection};
+use dnc_files::ListKind;
 use dnc_proto::v1;
 
 use super::areas::Change;

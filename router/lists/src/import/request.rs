@@ -1,9 +1,9 @@
 //! What the caller of an import asks for: the header, parsed once.
 
-use dnc_core::listfile::{self, Format};
+use dnc_core::failure::Invalid;
 use dnc_core::registry::{Reading, Registry};
+use dnc_files::Format;
 use dnc_proto::v1;
-use dnc_read::failure::Invalid;
 use jiff::civil::Date;
 
 use super::scope::Declaration;
@@ -41,7 +41,7 @@ pub struct LoadRequest {
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Overrides {
     format: Option<Format>,
-    mapping: Option<listfile::Mapping>,
+    mapping: Option<dnc_files::Mapping>,
     csv_column: Option<String>,
     default_country: Option<u16>,
     national_digits: Option<u8>,
@@ -73,7 +73,7 @@ impl LoadRequest {
     }
 
     /// How the files of a registry with these settings are read.
-    pub fn options(&self, settings: &Reading) -> Result<listfile::Options, Invalid> {
+    pub fn options(&self, settings: &Reading) -> Result<dnc_files::Options, Invalid> {
         let asked = &self.reading;
         // A format that is asked for goes before a layout that is set, and the other way round.
         let mapping = match (&asked.mapping, asked.format) {
@@ -91,7 +91,7 @@ impl LoadRequest {
         let country = asked.default_country.unwrap_or(settings.default_country);
         // Digits that are set are those of the country that is set.
         let same_country = country == settings.default_country;
-        Ok(listfile::Options {
+        Ok(dnc_files::Options {
             format,
             mapping,
             names: settings.names.clone(),
@@ -101,7 +101,7 @@ impl LoadRequest {
             csv_column: (!column.is_empty()).then(|| column.to_owned()),
             max_bad_lines: self.max_bad_lines,
             max_reject_bytes: if self.rejects { MAX_REJECTS } else { 0 },
-            ..listfile::Options::default()
+            ..dnc_files::Options::default()
         })
     }
 }
@@ -136,9 +136,9 @@ impl Overrides {
 }
 
 /// Reads and checks which columns hold what, written as JSON; `field` is what a refusal names.
-pub fn mapping(field: &'static str, json: &str) -> Result<listfile::Mapping, Invalid> {
+pub fn mapping(field: &'static str, json: &str) -> Result<dnc_files::Mapping, Invalid> {
     Invalid::limit(field, json, MAX_MAPPING)?;
-    let mapping: listfile::Mapping =
+    let mapping: dnc_files::Mapping =
         serde_json::from_str(json).map_err(|why| Invalid::new(field, format!("its mapping cannot be read: {why}")))?;
     mapping.check().map_err(|why| Invalid::new(field, format!("its mapping cannot be used: {why}")))?;
     Ok(mapping)

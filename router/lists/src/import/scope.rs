@@ -11,11 +11,11 @@ use std::fmt::Write;
 use std::ops::RangeInclusive;
 
 use dnc_core::area::Area;
-use dnc_core::listfile::{FileSummary, ListKind};
+use dnc_core::hex;
 use dnc_core::place::Place;
 use dnc_core::registry::{Coverage, RegistryKind, Source};
+use dnc_files::{FileSummary, ListKind};
 use dnc_proto::v1;
-use dnc_read::answer::hex;
 use jiff::civil::Date;
 use sha2::{Digest, Sha256};
 

@@ -1,7 +1,7 @@
 //! What an import's callers are shown of lists.
 
-use dnc_core::listfile::{Action, BadLine, Entry, FilePreview};
 use dnc_core::registry::Objection;
+use dnc_files::{Action, BadLine, Entry, FilePreview};
 use dnc_proto::v1;
 
 /// Lists whose beginnings are shown.

@@ -6,12 +6,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use dnc_cluster::SharedCluster;
 use dnc_core::area::Area;
 use dnc_core::command::{Changed, Run, Seal, ShardCommand, ShardReply};
 use dnc_core::ids::ShardId;
 use dnc_planted::Bug;
 use dnc_proto::v1::ImportPhase;
-use dnc_read::cluster::SharedCluster;
 use futures::{FutureExt, StreamExt, TryStreamExt};
 use tokio::time::Instant;
 

@@ -4,13 +4,13 @@ mod life;
 mod model;
 mod newest;
 
+use dnc_cluster::testing::{Fake, Lost, SHARDS, Written};
 use dnc_core::catalog::{Change, Decision, Founding};
+use dnc_core::failure::{Failure, Kind};
 use dnc_core::ids::VersionId;
 use dnc_core::number::PhoneNumber;
 use dnc_core::registry::{RegistryKind, VersionState};
 use dnc_proto::v1::import_request::Part;
-use dnc_read::failure::{Failure, Kind};
-use dnc_read::testing::{Fake, Lost, SHARDS, Written};
 use tokio::sync::mpsc;
 
 use super::version::StagingVersion;

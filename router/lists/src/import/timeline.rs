@@ -7,8 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_core::area::Area;
-use dnc_core::listfile::ListKind;
 use dnc_core::registry::{Coverage, Moment, Objection, Source};
+use dnc_files::ListKind;
 use jiff::civil::{Date, DateTime};
 
 use super::read::Lists;

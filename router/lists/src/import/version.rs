@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
+use dnc_clock::now_ms;
+use dnc_cluster::{SharedCluster, WriteError, can_answer};
 use dnc_core::catalog::{Change, Decision, Refusal};
 use dnc_core::command::ShardCommand;
 use dnc_core::ids::{RegistryId, ShardId, VersionId};
 use dnc_core::registry::{Content, Coverage, Registry, VersionState};
 use dnc_meta_client::ProposeError;
-use dnc_read::clock::now_ms;
-use dnc_read::cluster::{SharedCluster, can_answer};
-use dnc_read::route::WriteError;
 use futures::{FutureExt, StreamExt};
 use tokio::time::Instant;
 use tracing::{info, warn};

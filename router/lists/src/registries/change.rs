@@ -2,25 +2,25 @@
 
 use std::sync::Arc;
 
+use dnc_clock::now_ms;
+use dnc_cluster::decide::{self, ChangeError, RETRIES};
 use dnc_core::catalog::{Change, Decision, NewRegistry, Refusal};
+use dnc_core::failure::Invalid;
 use dnc_core::ids::{RegistryId, ShardId, TenantId};
 use dnc_core::place::Place;
 use dnc_core::query::{ShardAnswer, ShardQuery};
 use dnc_core::registry::{
     MAX_LIST_AGE_DAYS, Registry, RegistryKind, SealedKey, Settings, check_name, end_where_covered,
 };
+use dnc_keyring::secrets::SecretError;
 use dnc_meta_client::Known;
 use dnc_proto::v1;
-use dnc_read::clock::now_ms;
-use dnc_read::decide::{self, ChangeError, RETRIES};
-use dnc_read::failure::Invalid;
 use futures::{StreamExt, TryStreamExt};
 use tokio::time::Instant;
 use tracing::info;
 
 use super::settings::{lay_over, moves};
 use super::{Error, Found, Registries, find};
-use crate::secrets::SecretError;
 
 /// Shards that are asked at a time.
 const QUERIES_AT_ONCE: usize = 16;

@@ -12,16 +12,15 @@ mod waivers;
 
 use std::sync::Arc;
 
+use dnc_cluster::decide::{self, ChangeError};
+use dnc_cluster::{QueryError, SharedCluster};
 use dnc_core::catalog::{Catalog, Refusal};
+use dnc_core::failure::{Failure, Invalid, Kind};
 use dnc_core::ids::RegistryId;
 use dnc_core::registry::Registry;
 use dnc_meta_client::Known;
-use dnc_read::cluster::SharedCluster;
-use dnc_read::decide::{self, ChangeError};
-use dnc_read::failure::{Failure, Invalid, Kind};
-use dnc_read::route::QueryError;
 
-use crate::secrets::{SecretError, Secrets};
+use dnc_keyring::secrets::{SecretError, Secrets};
 
 /// Makes, shows, changes and retires registries.
 #[derive(Clone)]

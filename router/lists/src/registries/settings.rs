@@ -2,12 +2,12 @@
 //! by its name.
 
 use dnc_core::exemption::Months;
-use dnc_core::listfile::Mapping;
+use dnc_core::failure::Invalid;
 use dnc_core::place::Regions;
 use dnc_core::registry::{Fetch, Guard, Reading, RegistryKind, Schedule as Stored, Settings};
 use dnc_core::tenant::AreaSet;
+use dnc_files::Mapping;
 use dnc_proto::v1;
-use dnc_read::failure::Invalid;
 
 use super::waivers;
 use crate::import::request;

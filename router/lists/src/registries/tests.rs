@@ -2,16 +2,16 @@
 
 use std::collections::BTreeSet;
 
+use dnc_clock as clock;
+use dnc_cluster::testing::{Fake, Lost};
 use dnc_core::catalog::{Change, Decision, NewRegistry};
 use dnc_core::registry::{Content, Coverage, LoadReport, MAX_LIST_AGE_DAYS, RegistryKind, Settings, Source};
 use dnc_core::tenant::{AreaSet, DEFAULT_TENANT_ID, Requires, Terms};
 use dnc_optouts::suppress::{Addition, Suppressions};
 use dnc_proto::v1::{CreateRegistryRequest, RegistrySettings, UpdateRegistryRequest, Waiver, Waivers};
-use dnc_read::clock;
-use dnc_read::testing::{Fake, Lost};
 
 use super::*;
-use crate::secrets::tests::secrets;
+use crate::test_secrets as secrets;
 
 fn new(name: &str, kind: &str) -> CreateRegistryRequest {
     CreateRegistryRequest {

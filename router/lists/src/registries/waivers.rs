@@ -7,7 +7,7 @@ use dnc_core::registry::{MAX_WAIVERS, RegistryKind, Settings, Waiver};
 use dnc_core::tenant::AreaSet;
 use dnc_proto::v1;
 
-use dnc_read::failure::Invalid;
+use dnc_core::failure::Invalid;
 
 /// The field that these are given in.
 const FIELD: &str = "waivers";

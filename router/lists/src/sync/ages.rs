@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use dnc_clock::today;
+use dnc_cluster::SharedCluster;
 use dnc_core::catalog::Catalog;
 use dnc_core::registry::Coverage;
-use dnc_read::clock::today;
-use dnc_read::cluster::SharedCluster;
 use jiff::civil::Date;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -85,9 +85,9 @@ pub async fn keep_telling(cluster: SharedCluster, stop: CancellationToken) {
 
 #[cfg(test)]
 mod tests {
+    use dnc_cluster::testing::Fake;
     use dnc_core::catalog::{Change, Decision};
     use dnc_core::registry::{Content, LoadReport, Source};
-    use dnc_read::testing::Fake;
     use jiff::civil::date;
 
     use super::*;

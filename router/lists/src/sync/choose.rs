@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_core::area::Area;
 use dnc_core::ids::VersionId;
-use dnc_core::listfile::{NamePattern, declared_by};
 use dnc_core::registry::{Coverage, Registry, Source};
+use dnc_files::{NamePattern, declared_by};
 use jiff::civil::Date;
 use sha2::{Digest, Sha256};
 
@@ -172,9 +172,9 @@ fn are_in(hashes: &[[u8; 32]], coverage: &Coverage) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use dnc_cluster::testing::Fake;
     use dnc_core::catalog::{Change, Decision};
     use dnc_core::registry::{Content, LoadReport};
-    use dnc_read::testing::Fake;
     use jiff::civil::date;
 
     use super::*;

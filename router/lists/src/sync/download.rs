@@ -3,10 +3,10 @@
 use std::io;
 use std::path::Path;
 
+use dnc_remote::{Again, SourceError};
 use prost::bytes::Bytes;
 
 use super::now::ProgressHandle;
-use super::source::{Again, SourceError};
 use crate::spool::{Received, Spool};
 
 /// A file that is being downloaded.

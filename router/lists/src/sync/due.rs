@@ -80,9 +80,9 @@ fn abandoned(claim: &Claim, now_ms: u64) -> SyncRecord {
 
 #[cfg(test)]
 mod tests {
+    use dnc_cluster::testing::Fake;
     use dnc_core::catalog::Change;
     use dnc_core::registry::{Fetch, RegistryKind, Schedule, Settings};
-    use dnc_read::testing::Fake;
 
     use super::*;
 

@@ -2,7 +2,7 @@
 
 use dnc_core::catalog::Refusal;
 
-use dnc_read::failure::{Failure, Invalid, Kind};
+use dnc_core::failure::{Failure, Invalid, Kind};
 
 /// Why a sync was not started, or a number not looked up.
 #[derive(Debug, thiserror::Error)]

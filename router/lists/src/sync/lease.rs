@@ -5,10 +5,10 @@
 
 use std::time::Duration;
 
+use dnc_cluster::SharedCluster;
 use dnc_core::catalog::{Change, Decision, Refusal};
 use dnc_core::ids::RegistryId;
 use dnc_core::registry::Claim;
-use dnc_read::cluster::SharedCluster;
 use tokio::time::{Instant, sleep};
 
 use super::error::Error;
@@ -93,7 +93,7 @@ fn millis(duration: Duration) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use dnc_read::testing::{Fake, Lost};
+    use dnc_cluster::testing::{Fake, Lost};
 
     use super::*;
 

@@ -3,10 +3,11 @@
 //! It changes nothing and answers no check. The origin says so by JSON with one of the fields [`FIELDS`], or by its
 //! status alone: 404 for a number that is not listed, 200 without a body for one that is.
 
+use dnc_core::failure::Invalid;
 use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
 use dnc_core::verdict::{Asker, Cause, Verdict};
-use dnc_read::failure::Invalid;
+use dnc_remote::{Location, SourceError, client};
 use futures::StreamExt;
 use reqwest::{Response, StatusCode, Url};
 use serde_json::Value;
@@ -14,7 +15,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::Syncs;
 use super::error::Error;
-use super::source::{Location, SourceError, ask, client};
+use super::source::ask;
 
 /// Stands in a lookup URL for the digits of the number.
 const NUMBER: &str = "{number}";
@@ -172,7 +173,7 @@ fn understand(body: &[u8]) -> Result<bool, SourceError> {
 
 #[cfg(test)]
 mod tests {
-    use dnc_read::testing::number;
+    use dnc_cluster::testing::number;
 
     use super::*;
 

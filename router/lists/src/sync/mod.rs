@@ -1,7 +1,7 @@
 //! Syncs: lists fetched from where they come from, by schedule or on request, by one router at a time.
 //!
 //! [`Syncs::tick`] looks what is due ([`due`]), claims it ([`lease`]) and works ([`work`]): what is offered ([`source`]),
-//! what of it follows what ([`choose`]), download ([`pick`], [`download`], [`pace`]), load. What came of it is in the registry's history.
+//! what of it follows what ([`choose`]), download ([`pick`], [`download`], [`retry`]), load. What came of it is in the registry's history.
 //! Nothing here ever touches the list that is active: a load replaces it whole, or it stays. [`lookup`] asks for one
 //! number where a list comes from; [`ages`] tells how old lists are. No key and no number is in a log or a message.
 
@@ -13,9 +13,8 @@ mod error;
 mod lease;
 mod lookup;
 mod now;
-mod options;
-mod pace;
 mod pick;
+mod retry;
 mod seen;
 mod source;
 #[cfg(test)]
@@ -26,12 +25,13 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use dnc_clock as clock;
+use dnc_cluster::{SharedCluster, actor};
 use dnc_core::catalog::Change;
 use dnc_core::ids::RegistryId;
 use dnc_core::registry::{Outcome, Registry, RegistryKind, SyncRecord, Trigger};
-use dnc_read::actor;
-use dnc_read::clock;
-use dnc_read::cluster::SharedCluster;
+use dnc_keyring::secrets::Secrets;
+use dnc_remote::RateLimit;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep};
@@ -45,17 +45,10 @@ pub use self::error::Error;
 use self::lease::Lease;
 pub use self::now::Progress;
 use self::now::ProgressHandle;
-pub use self::options::SyncOptions;
-pub use self::pace::RateLimit;
 use self::seen::FetchedFiles;
-pub use self::source::{
-    Location as SourceLocation, NOT_ALLOWED, SourceError, bucket, client, lockable_bucket, object_storage_cause,
-    reason as http_cause,
-};
 use self::work::{SyncResult, SyncRun};
 use crate::import::Imports;
 use crate::options::Options;
-use crate::secrets::Secrets;
 use crate::telemetry;
 
 /// Between two looks at what is due; up to half as much is added by chance, so that routers do not look together.

@@ -1,15 +1,16 @@
 //! What the files of a series are: fetched as far back as they are needed, and only if nobody knows what is in them.
 
 use dnc_core::ids::VersionId;
-use dnc_core::listfile::ListKind;
 use dnc_core::registry::Registry;
+use dnc_files::ListKind;
+use dnc_remote::SourceError;
 use futures::FutureExt;
 
 use super::choose::{Loaded, Series};
 use super::download::Download;
 use super::now::Phase;
 use super::seen::FetchedFile;
-use super::source::{Fetched, Offer, Source, SourceError};
+use super::source::{Fetched, Offer, Source};
 use super::work::{Stopped, SyncRun};
 use crate::spool::Received;
 

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use dnc_core::ids::RegistryId;
-use dnc_core::listfile::ListKind;
+use dnc_files::ListKind;
 use parking_lot::Mutex;
 
 /// Most files that are remembered.

@@ -4,11 +4,12 @@ use std::io::{Seek, SeekFrom};
 use std::path::Path;
 use std::time::Duration;
 
+use dnc_cluster::SharedCluster;
 use dnc_core::ids::VersionId;
-use dnc_core::listfile::declared_by;
 use dnc_core::registry::{Outcome, Registry, RegistryKind};
+use dnc_files::declared_by;
 use dnc_proto::v1;
-use dnc_read::cluster::SharedCluster;
+use dnc_remote::{Location, RateLimit, SourceError, SyncOptions};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::sync::mpsc;
@@ -18,11 +19,10 @@ use tracing::info;
 
 use super::choose::{Loaded, choose};
 use super::now::{Phase, ProgressHandle};
-use super::options::SyncOptions;
-use super::pace::{RateLimit, RetryPolicy};
 use super::pick::{Origin, Picked, held};
+use super::retry;
 use super::seen::FetchedFiles;
-use super::source::{Location, Source, SourceError};
+use super::source::Source;
 use crate::import::{self, Imports, Progress};
 use crate::spool::Received;
 
@@ -123,7 +123,7 @@ impl SyncRun<'_> {
         key: Option<&str>,
         done: &mut SyncResult,
     ) -> Result<(), Stopped> {
-        let today = dnc_read::clock::today();
+        let today = dnc_clock::today();
         let source = Source::open(url, key, today, self.options, self.limit)?;
         self.now.phase(Phase::Listing, 0);
         let offers = self.again(|| source.list(self.began_ms).boxed()).await?;
@@ -277,14 +277,14 @@ impl SyncRun<'_> {
         &self,
         mut attempt: impl FnMut() -> BoxFuture<'b, Result<T, SourceError>>,
     ) -> Result<T, Stopped> {
-        let patience = RetryPolicy::of(self.options);
+        let mut backoff = retry::policy(self.options).backoff();
         let mut number = 0;
         loop {
             let why = match self.unless_stopped(attempt()).await? {
                 Ok(done) => return Ok(done),
                 Err(why) => why,
             };
-            let Some(pause) = patience.pause(number, &why, rand::random()) else {
+            let Some(pause) = retry::delay(self.options, number, &why, backoff.next_delay()) else {
                 let tried = number + 1;
                 return Err(Stopped::Source(if tried == 1 {
                     why

@@ -1,15 +1,15 @@
 //! Exemptions of many numbers in one request, each with an outcome of its own, as opt-outs in bulk have one.
 
+use dnc_clock as clock;
+use dnc_cluster::can_answer;
 use dnc_core::command::{ShardCommand, ShardRefusal, ShardReply};
 use dnc_core::exemption::Exemption;
+use dnc_core::failure::Invalid;
+use dnc_core::failure::MAX_ID_BYTES;
 use dnc_core::ids::{BadRequestId, RequestId, ShardId, TenantId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::suppression::{FIXED_BYTES, MAX_TEXT, Removal};
 use dnc_proto::v1::{BulkGrantExemptionsRequest, BulkRevokeExemptionsRequest, NamedExemption};
-use dnc_read::clock;
-use dnc_read::cluster::can_answer;
-use dnc_read::failure::Invalid;
-use dnc_read::failure::MAX_ID_BYTES;
 use tokio::time::Instant;
 
 use super::{Exemptions, Grant, read};

@@ -1,11 +1,11 @@
 //! Many exemptions at a time, and their search, against a cluster that fails on demand.
 
+use dnc_cluster::testing::{Fake, Written};
+use dnc_core::tenant::DEFAULT_TENANT_ID as TENANT;
 use dnc_proto::v1::{BulkGrantExemptionsRequest, BulkRevokeExemptionsRequest, NamedExemption, SearchExemptionsRequest};
 
 use super::*;
 use crate::suppress::{BulkAnswer, Error as BulkError, Outcome};
-use dnc_core::tenant::DEFAULT_TENANT_ID as TENANT;
-use dnc_read::testing::{Fake, Written};
 
 fn rooms(fake: &Fake) -> Exemptions {
     Exemptions::new(fake.shared(), Duration::from_secs(5))

@@ -11,8 +11,12 @@ mod search;
 
 use std::time::Duration;
 
+use dnc_clock as clock;
+use dnc_cluster::{QueryError, SharedCluster, WriteError, can_answer};
 use dnc_core::command::{ShardCommand, ShardRefusal, ShardReply};
 use dnc_core::exemption::{Exemption, Ground, UnknownGround};
+use dnc_core::failure::MAX_ID_BYTES;
+use dnc_core::failure::{Failure, Invalid, Kind};
 use dnc_core::ids::{BadRequestId, RequestId, ShardId, TenantId};
 use dnc_core::log_key::LogKey;
 use dnc_core::number::PhoneNumber;
@@ -20,11 +24,6 @@ use dnc_core::query::{ShardAnswer, ShardQuery};
 use dnc_core::suppression::{self, MAX_TEXT};
 use dnc_proto::v1;
 pub use dnc_proto::v1::{GrantExemptionRequest as Grant, RevokeExemptionRequest as Revocation};
-use dnc_read::clock;
-use dnc_read::cluster::{SharedCluster, can_answer};
-use dnc_read::failure::MAX_ID_BYTES;
-use dnc_read::failure::{Failure, Invalid, Kind};
-use dnc_read::route::{QueryError, WriteError};
 use jiff::civil::Date;
 use tokio::time::Instant;
 

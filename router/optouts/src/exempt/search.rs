@@ -1,11 +1,11 @@
 //! Finds exemptions in the order of their numbers, a page at a time.
 
+use dnc_cluster::can_answer;
+use dnc_core::failure::Invalid;
 use dnc_core::ids::TenantId;
 use dnc_core::query::{ExemptionSearch, MAX_PAGE};
 use dnc_core::suppression::MAX_TEXT;
 use dnc_proto::v1::{SearchExemptionsRequest, SearchExemptionsResponse};
-use dnc_read::cluster::can_answer;
-use dnc_read::failure::Invalid;
 
 use super::{Exemptions, ground, shown};
 use crate::suppress::page::{PageRequest, shards_of};

@@ -1,8 +1,8 @@
 //! Exemptions against a cluster that fails on demand.
 
 use super::*;
+use dnc_cluster::testing::{Fake, Written};
 use dnc_core::tenant::DEFAULT_TENANT_ID as TENANT;
-use dnc_read::testing::{Fake, Written};
 
 fn rooms(fake: &Fake) -> Exemptions {
     Exemptions::new(fake.shared(), Duration::from_secs(5))

@@ -1,10 +1,10 @@
 //! One number into a live registry.
 
+use dnc_clock::now_ms;
 use dnc_core::command::{self, ShardCommand, ShardReply};
 use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
 use dnc_proto::v1;
-use dnc_read::clock::now_ms;
 
 use super::target::{named, open};
 use super::{Addition, Error, Suppressions, entry, outcome_of};

@@ -1,8 +1,8 @@
 //! Many entries to their shards: in commands, and accounted for one by one.
 
+use dnc_cluster::WriteError;
 use dnc_core::command::{Addition, ShardCommand, ShardReply};
 use dnc_core::ids::{RequestId, ShardId, TenantId};
-use dnc_read::route::WriteError;
 use tokio::time::Instant;
 
 use super::{Suppressions, commands, ids};

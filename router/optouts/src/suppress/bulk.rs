@@ -5,11 +5,11 @@
 
 use std::collections::BTreeSet;
 
+use dnc_clock::now_ms;
 use dnc_core::command;
+use dnc_core::failure::Invalid;
 use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
-use dnc_read::clock::now_ms;
-use dnc_read::failure::Invalid;
 use futures::StreamExt;
 use tokio::time::Instant;
 

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use dnc_cluster::testing::{Fake, Written};
 use dnc_core::command::{MAX_BATCH, ShardCommand};
 use dnc_core::tenant::DEFAULT_TENANT_ID as TENANT;
-use dnc_read::testing::{Fake, Written};
 
 use super::bulk::MAX_BULK;
 use super::*;

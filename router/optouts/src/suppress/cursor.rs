@@ -8,7 +8,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
 
-use dnc_read::failure::Invalid;
+use dnc_core::failure::Invalid;
 
 /// Bytes of the tag.
 const TAG: usize = 16;

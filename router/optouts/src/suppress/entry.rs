@@ -1,12 +1,12 @@
 //! An entry as a caller writes it, and what it means: parsed here, valid ever after.
 
+use dnc_core::failure::Invalid;
+use dnc_core::failure::MAX_ID_BYTES;
 use dnc_core::ids::{BadRequestId, RequestId, TenantId};
 use dnc_core::number::{NumberError, PhoneNumber};
 use dnc_core::query::Entry;
 use dnc_core::suppression::{self, Origin, Scope, Suppression};
 use dnc_proto::v1;
-use dnc_read::failure::Invalid;
-use dnc_read::failure::MAX_ID_BYTES;
 use jiff::Timestamp;
 use uuid::Uuid;
 

@@ -5,8 +5,8 @@ use dnc_core::command::ShardRefusal;
 use dnc_core::ids::RequestId;
 use dnc_core::registry::RegistryKind;
 
-use dnc_read::failure::{Failure, Invalid, Kind};
-use dnc_read::route::QueryError;
+use dnc_cluster::QueryError;
+use dnc_core::failure::{Failure, Invalid, Kind};
 
 /// Why an opt-out was not added, removed, verified or found.
 #[derive(Debug, thiserror::Error)]

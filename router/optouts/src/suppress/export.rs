@@ -5,11 +5,11 @@
 
 use std::time::Duration;
 
+use dnc_clock::now_ms;
+use dnc_cluster::SharedCluster;
 use dnc_core::ids::{RegistryId, TenantId};
 use dnc_core::query::{By, Entry, MAX_PAGE, Search};
 use dnc_meta_client::heavy_steps;
-use dnc_read::clock::now_ms;
-use dnc_read::cluster::SharedCluster;
 use futures::Stream;
 use prost::bytes::Bytes;
 use tokio::sync::mpsc;

@@ -8,11 +8,11 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use dnc_clock::now_ms;
 use dnc_core::command;
+use dnc_core::failure::Invalid;
 use dnc_core::ids::{RegistryId, TenantId};
 use dnc_proto::v1::RefusedLine;
-use dnc_read::clock::now_ms;
-use dnc_read::failure::Invalid;
 use futures::{Stream, StreamExt};
 use prost::bytes::Bytes;
 use tokio::time::{Instant, timeout};

@@ -4,8 +4,8 @@ use dnc_core::suppression::MAX_TEXT;
 use dnc_proto::internal::{ExemptionDetails, SuppressionDetails};
 use prost::Message;
 
-use dnc_read::failure::Invalid;
-use dnc_read::failure::MAX_ID_BYTES;
+use dnc_core::failure::Invalid;
+use dnc_core::failure::MAX_ID_BYTES;
 
 /// Most bytes of an entry's metadata, keys and values together.
 const MAX_METADATA: usize = 4_096;

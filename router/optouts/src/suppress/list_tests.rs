@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use dnc_cluster::testing::Fake;
+use dnc_core::failure::Kind;
 use dnc_core::ids::TenantId;
 use dnc_core::tenant::DEFAULT_TENANT_ID as TENANT;
-use dnc_read::failure::Kind;
-use dnc_read::testing::Fake;
 use futures::{StreamExt, TryStreamExt};
 use prost::bytes::Bytes;
 
@@ -147,7 +147,7 @@ async fn a_shard_that_does_not_answer_makes_an_error_and_no_short_page() {
     let rooms = filled(&fake, 20).await;
     fake.lose_queries_after(10);
     let error = rooms.search(TENANT, &Question::default()).await.expect_err("a shard is silent");
-    assert_eq!(dnc_read::failure::Failure::kind(&error), Kind::Unavailable);
+    assert_eq!(dnc_core::failure::Failure::kind(&error), Kind::Unavailable);
 }
 
 async fn exported(rooms: &Suppressions, format: Format) -> Vec<u8> {
@@ -247,7 +247,7 @@ async fn an_import_that_cannot_be_written_says_how_far_it_came() {
     let fake = Fake::founded();
     let rooms = filled(&fake, 10).await;
     let text = exported(&rooms, Format::Csv).await;
-    fake.answer_writes(dnc_read::testing::Written::Fail);
+    fake.answer_writes(dnc_cluster::testing::Written::Fail);
     let error = imported(&rooms, Format::Csv, &text, 99).await.expect_err("not written");
     assert!(matches!(error, Error::Stopped { done: 0, .. }), "{error}");
 }

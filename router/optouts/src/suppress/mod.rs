@@ -39,8 +39,8 @@ use std::time::Duration;
 use dnc_core::ids::RequestId;
 use tokio::sync::Semaphore;
 
-use dnc_read::cluster::SharedCluster;
-use dnc_read::counting::CheckCounters;
+use dnc_cluster::SharedCluster;
+use dnc_cluster::counting::CheckCounters;
 
 pub use self::batch::Outcome;
 pub use self::bulk::{BulkAnswer, BulkItem};

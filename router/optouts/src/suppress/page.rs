@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use dnc_cluster::SharedCluster;
 use dnc_core::codec;
+use dnc_core::failure::Invalid;
 use dnc_core::ids::ShardId;
 use dnc_core::query::MAX_PAGE;
-use dnc_read::cluster::SharedCluster;
-use dnc_read::failure::Invalid;
 use serde::Serialize;
 use tokio::time::Instant;
 

@@ -1,6 +1,6 @@
 //! Numbers that begin alike, as ranges of E.164 digits.
 
-use dnc_read::failure::Invalid;
+use dnc_core::failure::Invalid;
 
 /// Fewest digits of a prefix.
 const MIN_DIGITS: usize = 3;

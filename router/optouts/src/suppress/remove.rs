@@ -4,15 +4,15 @@
 //! recognises a repetition of what it has done; what it has not seen yet is bounded here: a removal
 //! takes the entries that its caller named, or those that are no newer than the time in its own id.
 
+use dnc_clock::now_ms;
 use dnc_core::command::{ShardCommand, ShardReply};
+use dnc_core::failure::Invalid;
+use dnc_core::failure::MAX_ID_BYTES;
 use dnc_core::ids::{BadRequestId, RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::query::{By, MAX_PAGE, Search, ShardAnswer, ShardQuery};
 use dnc_core::suppression::{self, MAX_TEXT, Scope, Suppression};
 use dnc_proto::v1;
-use dnc_read::clock::now_ms;
-use dnc_read::failure::Invalid;
-use dnc_read::failure::MAX_ID_BYTES;
 
 use super::target::Target;
 use super::{Error, Removal, Suppressions, entry, ids, outcome_of};

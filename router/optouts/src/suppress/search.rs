@@ -1,11 +1,11 @@
 //! Finds entries by what they say, through the shards' indexes, a page at a time.
 
+use dnc_core::failure::Invalid;
+use dnc_core::failure::MAX_ID_BYTES;
 use dnc_core::ids::{RegistryId, ShardId, TenantId};
 use dnc_core::query::{By, MAX_PAGE, Search};
 use dnc_core::suppression::MAX_TEXT;
 use dnc_meta_client::Known;
-use dnc_read::failure::Invalid;
-use dnc_read::failure::MAX_ID_BYTES;
 
 use super::page::{PageRequest, shards_of};
 use super::target::live;

@@ -2,14 +2,13 @@
 
 use std::sync::Arc;
 
+use dnc_cluster::{WriteError, can_answer};
 use dnc_core::command::{ShardCommand, ShardReply};
 use dnc_core::ids::{RegistryId, RequestId, ShardId, TenantId};
 use dnc_core::log_key::LogKey;
 use dnc_core::number::PhoneNumber;
 use dnc_core::registry::Registry;
 use dnc_meta_client::Known;
-use dnc_read::cluster::can_answer;
-use dnc_read::route::WriteError;
 use tokio::time::Instant;
 use tracing::info;
 

@@ -1,11 +1,11 @@
 //! Opt-outs against a cluster that fails on demand.
 
+use dnc_cluster::testing::{Fake, Written};
 use dnc_core::command::{self, ShardCommand};
+use dnc_core::failure::{Failure, Kind};
 use dnc_core::ids::TenantId;
 use dnc_core::suppression::{MAX_TEXT, Origin};
 use dnc_core::tenant::DEFAULT_TENANT_ID as TENANT;
-use dnc_read::failure::{Failure, Kind};
-use dnc_read::testing::{Fake, Written};
 
 use super::*;
 

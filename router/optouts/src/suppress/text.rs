@@ -4,13 +4,13 @@
 
 use std::str::FromStr;
 
+use dnc_core::failure::Invalid;
 use dnc_core::ids::{RequestId, TenantId};
-use dnc_core::listfile::text_of;
 use dnc_core::number::PhoneNumber;
-use dnc_core::spreadsheet::{harmless, original};
 use dnc_core::suppression::Suppression as Kept;
+use dnc_files::spreadsheet::{harmless, original};
+use dnc_files::text_of;
 use dnc_proto::v1::Suppression;
-use dnc_read::failure::Invalid;
 use serde_json::{Map, Value};
 
 use super::{entry, limits};

@@ -1,10 +1,10 @@
 //! Somebody made sure that a number's entries still hold.
 
+use dnc_clock::now_ms;
 use dnc_core::command::{ShardCommand, ShardReply};
 use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
 use dnc_proto::v1;
-use dnc_read::clock::now_ms;
 
 use super::{Error, Suppressions, Verification, entry, outcome_of};
 use crate::telemetry;

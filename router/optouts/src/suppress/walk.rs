@@ -4,9 +4,9 @@ use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
 use std::time::Duration;
 
+use dnc_cluster::SharedCluster;
 use dnc_core::ids::ShardId;
 use dnc_core::query::{Entry, ExemptionSearch, FoundExemption, MAX_PAGE, Search, ShardAnswer, ShardQuery};
-use dnc_read::cluster::SharedCluster;
 use futures::StreamExt;
 use tokio::time::Instant;
 

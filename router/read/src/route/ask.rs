@@ -22,6 +22,7 @@ use dnc_meta_client::{Known, trace};
 use dnc_planted::Bug;
 use dnc_proto::internal as wire;
 use dnc_proto::status::never_left;
+use dnc_retry::RetryPolicy;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use tokio::time::{Instant, sleep_until, timeout};
@@ -102,9 +103,10 @@ impl ShardClient {
         let mut asked = vec![Outstanding::default(); reads.len()];
         let mut calls = FuturesUnordered::new();
         let mut wave = self.first_wave(reads);
-        let mut pause = self.inner.reading.hedge + each(HEDGE_EACH, reads.iter().map(ShardRead::size).sum());
+        let hedge = self.inner.reading.hedge + each(HEDGE_EACH, reads.iter().map(ShardRead::size).sum());
+        let mut backoff = RetryPolicy::exact(hedge, MAX_PAUSE).backoff();
         let began = Instant::now();
-        let mut next_wave = began + pause;
+        let mut next_wave = began + backoff.next_delay();
         // One alarm for both times: each that is set costs more than a number does.
         let mut alarm = pin!(sleep_until(next_wave.min(deadline)));
         loop {
@@ -157,8 +159,7 @@ impl ShardClient {
                     if !wave.is_empty() {
                         metrics::counter!("dnc_router_further_waves_total").increment(1);
                     }
-                    pause = (pause * 2).min(MAX_PAUSE);
-                    next_wave = now + pause;
+                    next_wave = now + backoff.next_delay();
                     alarm.as_mut().reset(next_wave.min(deadline));
                 }
                 Some(reply) = calls.next(), if !calls.is_empty() => {

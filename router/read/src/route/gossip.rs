@@ -32,7 +32,7 @@ const SEED_PAUSE: Duration = Duration::from_millis(500);
 impl ShardClient {
     /// Gets a catalog of at least this revision, from any node or from the meta group by way of the cache, whichever is
     /// faster; `first` is the node that named it. Gives up at the deadline.
-    pub(super) async fn catch_up(&self, revision: u64, first: Option<NodeId>, deadline: Instant) {
+    pub async fn catch_up(&self, revision: u64, first: Option<NodeId>, deadline: Instant) {
         let limit = deadline.saturating_duration_since(Instant::now());
         tokio::select! {
             biased;
@@ -69,7 +69,7 @@ impl ShardClient {
     }
 
     /// Gives a node that is behind this router's catalog, without waiting for it; unless it is being given one.
-    pub(super) fn offer_soon(&self, node: NodeId, known: &Known) {
+    pub fn offer_soon(&self, node: NodeId, known: &Known) {
         let Ok(mut client) = self.inner.nodes.client(&known.catalog, node) else {
             return;
         };

@@ -1,30 +1,25 @@
-//! From numbers to what the replicas know of them, and from commands to the logs of shards.
+//! From numbers to what the replicas know of them.
 //!
 //! A check takes one catalog snapshot, groups its numbers by shard, asks a majority of each shard's
 //! replicas ([`ask`]), counts their answers by the read rule ([`shard_read`]) and judges by the snapshot's
 //! view. Whoever turns out to be behind, this router or a node, gets the newer catalog before the
-//! check goes on ([`gossip`]). [`write`] finds the leader of a shard. Nothing here parses requests
+//! check goes on ([`gossip`]). Nothing here parses requests
 //! or words answers.
 
 mod ask;
-mod barrier;
 pub mod gossip;
 mod judging;
 mod listed;
 mod nodes;
 mod plan;
-mod query;
 mod shard_read;
-mod status;
-#[cfg(test)]
-mod tests;
 mod transport;
-mod write;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
+use dnc_core::ids::NodeId;
 use dnc_core::number::PhoneNumber;
 use dnc_core::verdict::{Asker, Now};
 use dnc_core::view::View;
@@ -36,17 +31,12 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
-pub use self::barrier::BarrierError;
-use self::barrier::Barriers;
 use self::judging::JudgementCache;
 pub use self::judging::Judgements;
-use self::nodes::Nodes;
+pub use self::nodes::Nodes;
 use self::plan::ByShard;
-pub use self::query::QueryError;
 use self::shard_read::ShardRead;
-pub use self::status::{NodeReplicas, NodeVersionStatus, NodeWarmed};
-pub use self::write::WriteError;
-use crate::clock;
+use dnc_clock as clock;
 
 /// The way to the shards. Clones share it.
 #[derive(Clone)]
@@ -81,7 +71,6 @@ struct Inner {
     pulls: Semaphore,
     /// The catalog as it was last encoded, with its revision.
     encoded: Mutex<(u64, Vec<u8>)>,
-    barriers: Barriers,
     /// What was judged by the view that judged last.
     judged: ArcSwapOption<JudgementCache>,
 }
@@ -100,7 +89,7 @@ pub struct Checked {
 impl ShardClient {
     /// A way to the shards.
     pub fn new(meta: MetaClient, cache: CatalogCache, reading: ReadPolicy) -> ShardClient {
-        let world = Environment { dial: nodes::tcp(meta.tls()), now: crate::clock::judging };
+        let world = Environment { dial: nodes::tcp(meta.tls()), now: dnc_clock::judging };
         ShardClient::within(world, meta, cache, reading)
     }
 
@@ -115,7 +104,6 @@ impl ShardClient {
                 reading,
                 pulls: Semaphore::new(gossip::CHECKS_AT_ONCE),
                 encoded: Mutex::default(),
-                barriers: Barriers::default(),
                 judged: ArcSwapOption::empty(),
             }),
         }
@@ -129,6 +117,11 @@ impl ShardClient {
     /// Whether it is known what time it is.
     pub fn knows_time(&self) -> bool {
         (self.inner.now)().is_some()
+    }
+
+    /// Connections to nodes, their health, and the known shard leaders.
+    pub fn nodes(&self) -> &Nodes {
+        &self.inner.nodes
     }
 
     /// The meta group.
@@ -164,6 +157,16 @@ impl ShardClient {
                 return self.judge_all(numbers.len(), asker, &self.known().view, &[]);
             }
         }
+    }
+
+    /// Whether an answer is from the node that was asked. If not, the connection leads to another one and is given up.
+    pub fn is_from(&self, asked: NodeId, answered: NodeId) -> bool {
+        if asked != answered {
+            tracing::warn!(asked, answered, "another node answers at this node's address");
+            metrics::counter!("dnc_router_wrong_node_total").increment(1);
+            self.inner.nodes.disconnect(asked);
+        }
+        asked == answered
     }
 
     fn judge_all(&self, numbers: usize, asker: &Asker, view: &Arc<View>, reads: &[ShardRead<'_>]) -> Checked {

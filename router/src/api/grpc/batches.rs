@@ -1,9 +1,9 @@
 //! Bulk writes of opt-outs and exemptions, with their gRPC responses.
 
+use dnc_core::failure::Invalid;
 use dnc_core::ids::TenantId;
 use dnc_optouts::suppress::{self, BulkAnswer, BulkItem, Outcome, Suppressions};
 use dnc_proto::v1;
-use dnc_read::failure::Invalid;
 
 use crate::api::operations::{Call, Error, Result};
 use crate::caller::time_for;

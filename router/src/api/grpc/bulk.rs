@@ -4,10 +4,10 @@ use std::collections::HashMap;
 use std::hash::Hash;
 use std::sync::Arc;
 
+use dnc_core::failure::MAX_ID_BYTES;
 use dnc_core::number::NumberError;
 use dnc_proto::v1;
 use dnc_read::answer::{self, Answer};
-use dnc_read::failure::MAX_ID_BYTES;
 use dnc_read::judgement::SharedJudgement;
 use foldhash::fast::FixedState;
 
@@ -110,12 +110,12 @@ impl<T: Clone + Eq + Hash> Table<T> {
 
 #[cfg(test)]
 mod tests {
+    use dnc_cluster::testing::{clear, listed};
     use dnc_core::exemption::Ground;
     use dnc_core::ids::RequestId;
     use dnc_core::number::PhoneNumber;
     use dnc_core::registry::{MAX_NAME, RegistryKind};
     use dnc_core::verdict::{Cause, Evidence, Fault, Judgement, Missing, Reason, Verdict};
-    use dnc_read::testing::{clear, listed};
     use jiff::Timestamp;
     use jiff::civil::date;
     use prost::Message;

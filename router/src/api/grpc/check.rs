@@ -1,9 +1,9 @@
 //! `CheckService`, but for its streams.
 
+use dnc_core::failure::{Invalid, MAX_ID_BYTES};
 use dnc_core::number::PhoneNumber;
 use dnc_proto::served::check_service_server::CheckService;
 use dnc_proto::{PackedRequest, PreparedResponse, v1};
-use dnc_read::failure::{Invalid, MAX_ID_BYTES};
 use tonic::{Request, Response, Status};
 
 use super::single::SingleCheck;
@@ -83,7 +83,7 @@ mod tests {
     use std::sync::Arc;
     use std::time::Duration;
 
-    use dnc_read::testing::{Fake, clear, listed, number};
+    use dnc_cluster::testing::{Fake, clear, listed, number};
     use tokio_util::sync::CancellationToken;
     use tonic::Code;
 

@@ -19,11 +19,13 @@ use dnc_proto::{REQUEST_ID_KEY, TENANT_KEY};
 use std::convert::Infallible;
 use std::task::{Context, Poll};
 
+use dnc_core::failure::Failure;
 use dnc_core::ids::TenantId;
+use dnc_core::privacy::{log_key, masked};
+use dnc_core::privacy::{log_key, masked};
 use dnc_meta_client::trace::{Parent, TRACEPARENT};
 use dnc_proto::served::check_service_server::{self, CheckServiceServer};
 use dnc_proto::v1;
-use dnc_read::privacy::{log_key, masked};
 use futures::future::{BoxFuture, ready};
 use futures::{FutureExt, TryFutureExt};
 use http::HeaderValue;

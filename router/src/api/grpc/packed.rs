@@ -84,11 +84,11 @@ fn invalid(at: usize, error: NumberError) -> v1::PackedError {
 mod tests {
     use std::sync::Arc;
 
+    use dnc_cluster::testing::{Fake, clear, listed};
     use dnc_core::number::PhoneNumber;
     use dnc_core::verdict::{Cause, Judgement, Verdict};
     use dnc_proto::PackedRequest;
     use dnc_proto::served::check_service_server::CheckService;
-    use dnc_read::testing::{Fake, clear, listed};
     use proptest::prelude::*;
     use tokio_util::sync::CancellationToken;
     use tonic::{Code, Request};
@@ -177,7 +177,7 @@ mod tests {
             assert!(refused.message().contains("numbers: a bulk has 1 to 50"), "{refused}");
         }
         let mut request = ask(&[12_015_550_100]);
-        request.get_mut().0.call_id = "x".repeat(dnc_read::failure::MAX_ID_BYTES + 1);
+        request.get_mut().0.call_id = "x".repeat(dnc_core::failure::MAX_ID_BYTES + 1);
         let refused = service(&Fake::founded()).packed_check(request).await.expect_err("too long");
         assert!(refused.message().starts_with("call_id"), "{refused}");
     }

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use dnc_core::failure::{Invalid, MAX_ID_BYTES};
 use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
 use dnc_core::verdict::{Cause, Verdict};
 use dnc_proto::v1;
 use dnc_read::answer;
-use dnc_read::failure::{Invalid, MAX_ID_BYTES};
 use dnc_shortcut::call::{Answer, EncodedReply};
 use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt};
@@ -136,7 +136,7 @@ impl Single {
 mod tests {
     use std::sync::Arc;
 
-    use dnc_read::testing::{Fake, clear, listed, number};
+    use dnc_cluster::testing::{Fake, clear, listed, number};
     use dnc_shortcut::Judge;
     use dnc_shortcut::call::{Call, CallMetadata, Request};
     use tokio_util::sync::CancellationToken;

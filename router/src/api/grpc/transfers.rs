@@ -2,13 +2,13 @@
 
 use dnc_admin::backup;
 use dnc_audit::Reader;
+use dnc_cluster::actor;
+use dnc_core::failure::Invalid;
 use dnc_core::ids::TenantId;
 use dnc_lists::import;
 use dnc_optouts::suppress::{self, MAX_PIECE};
 use dnc_proto::v1;
 use dnc_proto::v1::import_suppressions_request::Part;
-use dnc_read::actor;
-use dnc_read::failure::Invalid;
 use futures::{StreamExt, TryStreamExt};
 use prost::bytes::Bytes;
 use tokio::sync::mpsc;

@@ -15,9 +15,9 @@ use std::ops::Deref;
 use std::time::Duration;
 
 use dnc_core::access::Principal;
+use dnc_core::failure::{Failure, Invalid, Kind};
 use dnc_lists::import;
 use dnc_proto::v1;
-use dnc_read::failure::{Failure, Invalid, Kind};
 
 use super::state::State;
 use crate::authentication::Session;

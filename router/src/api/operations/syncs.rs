@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use dnc_core::failure::Invalid;
 use dnc_core::ids::TenantId;
 use dnc_core::registry::RegistryKind;
 use dnc_lists::sync::{Running, Started};
 use dnc_proto::v1;
-use dnc_read::failure::Invalid;
 
 use super::{Call, Result};
 use crate::api::catalog;
@@ -47,7 +47,7 @@ impl Call {
         let limit = if request.limit == 0 { usize::MAX } else { request.limit as usize };
         Ok(v1::ListSyncsResponse {
             running: self.syncs.running(&registry).map(running),
-            next_at: catalog::next_sync(&registry, dnc_read::clock::now_ms()).and_then(catalog::at),
+            next_at: catalog::next_sync(&registry, dnc_clock::now_ms()).and_then(catalog::at),
             syncs: registry.sync.history.iter().rev().take(limit).map(catalog::sync).collect(),
             registry: registry.name,
         })

@@ -7,8 +7,8 @@ use axum::extract::{MatchedPath, Request, State as Shared};
 use axum::http::{HeaderValue, Method, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
+use dnc_cluster::actor;
 use dnc_proto::{API_KEY, TENANT_KEY};
-use dnc_read::actor;
 
 use super::problem::Problem;
 use super::socket;

@@ -3,8 +3,8 @@
 use axum::Json;
 use axum::extract::State as Shared;
 use dnc_admin::backup::{Error, Progress};
+use dnc_cluster::actor;
 use dnc_proto::v1;
-use dnc_read::actor;
 use serde::Deserialize;
 use tokio::sync::mpsc;
 use tracing::Instrument;

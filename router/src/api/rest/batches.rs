@@ -3,11 +3,12 @@
 use axum::Json;
 use axum::extract::{DefaultBodyLimit, State as Shared};
 use axum::http::StatusCode;
+use dnc_core::failure::Invalid;
+use dnc_core::failure::Invalid;
 use dnc_optouts::suppress::{BulkAnswer, BulkItem, Error, Outcome};
 use dnc_proto::v1::{
     BulkAddSuppressionsRequest, BulkGrantExemptionsRequest, BulkRemoveSuppressionsRequest, BulkRevokeExemptionsRequest,
 };
-use dnc_read::failure::Invalid;
 use serde::Serialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;

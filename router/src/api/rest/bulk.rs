@@ -96,10 +96,10 @@ fn plain(shown: &impl Serialize) -> String {
 
 #[cfg(test)]
 mod tests {
+    use dnc_cluster::testing::{clear, listed, number};
     use dnc_core::number::NumberError;
     use dnc_core::verdict::Judgement;
     use dnc_read::judgement::SharedJudgement;
-    use dnc_read::testing::{clear, listed, number};
 
     use super::*;
 

@@ -9,9 +9,9 @@ use axum::extract::{FromRequestParts, Request, State as Shared};
 use axum::http::{Method, Uri};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
+use dnc_cluster::can_answer;
 use dnc_core::command::{ShardCommand, ShardRefusal, ShardReply};
 use dnc_core::ids::{RequestId, ShardId};
-use dnc_read::cluster::can_answer;
 use sha2::{Digest, Sha256};
 use tokio::time::{Duration, Instant};
 

@@ -2,9 +2,9 @@
 
 use axum::Json;
 use axum::http::StatusCode;
+use dnc_core::failure::{Failure, Invalid};
 use dnc_proto::v1;
 use dnc_proto::v1::explain_request::What;
-use dnc_read::failure::{Failure, Invalid};
 use serde::Deserialize;
 use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;

@@ -4,9 +4,9 @@ use axum::extract::{MatchedPath, Request, State as Shared};
 use axum::http::{HeaderName, HeaderValue};
 use axum::middleware::Next;
 use axum::response::Response;
+use dnc_core::privacy::{log_key, masked};
 use dnc_meta_client::trace::{Parent, TRACEPARENT};
 use dnc_proto::REQUEST_ID_KEY;
-use dnc_read::privacy::{log_key, masked};
 use tracing::Instrument;
 
 use super::problem;

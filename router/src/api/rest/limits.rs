@@ -8,7 +8,7 @@ use axum::http::Method;
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use dnc_admin::report;
-use dnc_read::failure::{Failure, Kind};
+use dnc_core::failure::{Failure, Kind};
 use futures::FutureExt;
 
 use super::problem::Problem;

@@ -10,10 +10,10 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use dnc_core::failure::{Failure, Invalid, Kind, millis};
 use dnc_core::release::TooOld;
 use dnc_lists::import;
 use dnc_proto::{RETRY_AFTER_MS, v1};
-use dnc_read::failure::{Failure, Invalid, Kind, millis};
 use serde::Serialize;
 use utoipa::ToSchema;
 

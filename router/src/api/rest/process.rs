@@ -4,7 +4,7 @@ use axum::Extension;
 use axum::extract::State as Shared;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
-use dnc_read::cluster::can_answer;
+use dnc_cluster::can_answer;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 

@@ -10,8 +10,8 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::IntoResponse;
 use dnc_core::access::Principal;
 use dnc_core::ids::TenantId;
+use dnc_core::privacy::masked;
 use dnc_proto::TENANT_KEY;
-use dnc_read::privacy::masked;
 use serde::de::DeserializeOwned;
 use serde_json::error::Category;
 

@@ -3,7 +3,7 @@
 use dnc_proto::json::RegistryBody;
 use dnc_proto::v1;
 
-use dnc_read::failure::Invalid;
+use dnc_core::failure::Invalid;
 
 /// A registry to be made.
 pub fn create(mut body: RegistryBody) -> Result<v1::CreateRegistryRequest, Invalid> {

@@ -2,8 +2,8 @@
 
 use axum::Json;
 use axum::http::StatusCode;
+use dnc_core::failure::Invalid;
 use dnc_proto::v1;
-use dnc_read::failure::Invalid;
 use serde::Deserialize;
 use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::{HeaderValue, Method, Request, Response, StatusCode};
-use dnc_read::testing::{Fake, Written, clear, listed, number};
+use dnc_cluster::testing::{Fake, Written, clear, listed, number};
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
@@ -90,7 +90,7 @@ fn stable(mut answer: Value) -> Value {
 async fn a_listed_number_has_this_form() {
     let fake = Fake::founded();
     fake.judge(number("2015550100"), listed("federal"));
-    let revision = dnc_read::cluster::Cluster::known(&fake).view.revision;
+    let revision = dnc_cluster::Cluster::known(&fake).view.revision;
     let expected = json!({
         "phone_number": "+12015550100",
         "verdict": "LISTED",

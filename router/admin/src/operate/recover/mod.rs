@@ -7,12 +7,12 @@ mod assess;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use dnc_clock::{now_ms, time};
+use dnc_cluster::decide;
 use dnc_core::catalog::{Change, Recovery, Survivor, recoveries};
+use dnc_core::failure::Invalid;
 use dnc_core::ids::{NodeId, ShardId};
 use dnc_proto::v1;
-use dnc_read::clock::{now_ms, time};
-use dnc_read::decide;
-use dnc_read::failure::Invalid;
 use tokio::time::sleep;
 use tracing::warn;
 
@@ -123,9 +123,9 @@ pub fn told(recovery: &Recovery) -> v1::Recovery {
 
 #[cfg(test)]
 mod tests {
+    use dnc_cluster::testing::{Fake, SHARDS};
     use dnc_core::catalog::Duty;
-    use dnc_read::failure::{Failure, Kind};
-    use dnc_read::testing::{Fake, SHARDS};
+    use dnc_core::failure::{Failure, Kind};
 
     use super::super::fixture::Stand;
     use super::*;

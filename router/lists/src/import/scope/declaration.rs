@@ -4,11 +4,11 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use dnc_core::area::Area;
+use dnc_core::failure::Invalid;
 use dnc_core::place::{self, BadRegion, Place, Regions};
 use dnc_core::registry::{Registry, RegistryKind};
 use dnc_core::tenant::AreaSet;
 use dnc_proto::v1;
-use dnc_read::failure::Invalid;
 use jiff::civil::Date;
 
 use crate::import::read::Lists;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use dnc_core::area::Area;
-use dnc_core::listfile::{FileSummary, ListKind};
 use dnc_core::registry::Coverage;
+use dnc_files::{FileSummary, ListKind};
 use jiff::civil::Date;
 
 use super::{Origin, Scope};

@@ -1,6 +1,6 @@
 //! What loads cover, settled from declarations of all kinds.
 
-use dnc_core::listfile::{Declared, FileSummary, Format, Latest, Times};
+use dnc_files::{Declared, FileSummary, Format, Latest, Times};
 use jiff::civil::date;
 
 use super::*;

@@ -8,11 +8,11 @@ use std::io::{self, Read};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use dnc_remote::SyncOptions;
 use prost::bytes::Bytes;
 
 use super::{Fetched, Location, MAX_OFFERS, Offer, SourceError, is_list, too_many};
 use crate::sync::download::Download;
-use crate::sync::options::SyncOptions;
 
 /// Bytes read at a time.
 const PIECE: usize = 256 << 10;
@@ -149,7 +149,7 @@ mod tests {
             std::fs::write(temp.path().join(name), "x").expect("written");
         }
         std::fs::create_dir(temp.path().join("folder")).expect("made");
-        let now = dnc_read::clock::now_ms();
+        let now = dnc_clock::now_ms();
         let folder = folder(temp.path(), 30);
         assert_eq!(folder.list(now).await.expect("lists"), []);
         let later = folder.list(now + 40_000).await.expect("lists");

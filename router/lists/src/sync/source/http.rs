@@ -2,22 +2,19 @@
 
 use std::time::Duration;
 
-use dnc_read::clock::now_ms;
+use dnc_clock::now_ms;
+use dnc_remote::{RateLimit, SyncOptions};
+use dnc_remote::{client, http_cause};
 use futures::StreamExt;
 use jiff::Timestamp;
 use jiff::civil::Date;
 use reqwest::header::{self, HeaderMap};
-use reqwest::redirect::Policy;
 use reqwest::{Client, Response, StatusCode, Url, Version};
 
 use super::{Again, Fetched, Location, Offer, SourceError, is_list};
 use crate::sync::download::Download;
-use crate::sync::options::SyncOptions;
-use crate::sync::pace::RateLimit;
 use crate::telemetry;
 
-/// Redirects that are followed.
-const MAX_REDIRECTS: usize = 5;
 /// Stands in a URL for the date of the list.
 const DATE: &str = "{date}";
 /// How many days before today a list is looked for.
@@ -42,30 +39,6 @@ pub struct Http {
     key: Option<String>,
     today: Date,
     limit: RateLimit,
-}
-
-/// A client that bounds connecting, silence and redirects, and never goes from HTTPS to HTTP.
-pub fn client(options: &SyncOptions) -> Result<Client, SourceError> {
-    // One TLS library for the process; a second installation is the same one.
-    let _ = rustls::crypto::ring::default_provider().install_default();
-    let redirects = Policy::custom(|attempt| {
-        let from_https = attempt.previous().last().is_some_and(|url| url.scheme() == "https");
-        if attempt.previous().len() > MAX_REDIRECTS {
-            attempt.error("too many redirects")
-        } else if from_https && attempt.url().scheme() != "https" {
-            attempt.error("a redirect from HTTPS to HTTP")
-        } else {
-            attempt.follow()
-        }
-    });
-    Client::builder()
-        .user_agent(concat!("dnc/", env!("CARGO_PKG_VERSION")))
-        .redirect(redirects)
-        .referer(false)
-        .connect_timeout(options.connect())
-        .read_timeout(options.idle())
-        .build()
-        .map_err(|why| SourceError::never(format!("prepare for HTTP: {}", reason(why))))
 }
 
 /// Sends a request, and sorts what comes back: an answer of 200 or 304, or why there is none.
@@ -221,7 +194,7 @@ fn name_in(url: &Url) -> Option<String> {
 /// Why there was no answer, without the URL: it may hold a key.
 fn sort_out(error: reqwest::Error) -> SourceError {
     let (redirect, timeout, connect) = (error.is_redirect(), error.is_timeout(), error.is_connect());
-    let why = reason(error);
+    let why = http_cause(error);
     if redirect {
         SourceError::never(format!("it redirects where it should not: {why}"))
     } else if timeout && connect {
@@ -233,16 +206,6 @@ fn sort_out(error: reqwest::Error) -> SourceError {
     } else {
         SourceError::later(format!("the connection broke: {why}"))
     }
-}
-
-/// The innermost cause in words.
-pub fn reason(error: reqwest::Error) -> String {
-    let error = error.without_url();
-    let mut cause: &dyn std::error::Error = &error;
-    while let Some(next) = cause.source() {
-        cause = next;
-    }
-    cause.to_string()
 }
 
 #[cfg(test)]

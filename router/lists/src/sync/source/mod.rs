@@ -4,29 +4,21 @@
 //! versions, tries nothing twice (the room above does) and never writes to where lists come from. What it says of itself
 //! is its [`place`](Source::place): the URL without user, key and query.
 
-mod error;
 mod folder;
 mod http;
-mod location;
 mod s3;
 mod sftp;
 
+use dnc_remote::{Again, Location, NOT_ALLOWED, SourceError};
+use dnc_remote::{RateLimit, SyncOptions};
 use jiff::civil::Date;
 
-pub use self::error::{Again, SourceError};
-pub use self::http::{ask, client, reason};
-pub use self::location::Location;
-pub use self::s3::{bucket, lockable_bucket, object_storage_cause};
+pub use self::http::ask;
 use super::download::Download;
-use super::options::SyncOptions;
-use super::pace::RateLimit;
 use crate::spool::Received;
 
 /// Most files that one place may offer.
 pub const MAX_OFFERS: usize = 10_000;
-
-/// What is said of a place that callers may not name.
-pub const NOT_ALLOWED: &str = "this router's settings do not allow this place: see sync.places";
 
 /// A place that lists come from.
 pub enum Source {

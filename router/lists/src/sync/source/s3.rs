@@ -1,39 +1,16 @@
-//! Files of a bucket, through OpenDAL: it signs and pages, and asks over the same bounded client as everything here.
+//! List files in an S3 bucket.
 
+use dnc_remote::{RateLimit, SyncOptions, bucket, bucket_error};
 use futures::{StreamExt, TryStreamExt};
-use http::{Request, Response};
+use opendal::Operator;
 use opendal::options::{ListOptions, ReaderOptions};
-use opendal::{
-    Buffer, ErrorKind, HttpBody, HttpTransport, HttpTransporter, OperationContext, Operator, Result as DalResult,
-};
-use opendal_http_transport_reqwest::ReqwestTransport;
 
-use super::{Fetched, Location, MAX_OFFERS, Offer, SourceError, client, is_list, too_many};
+use super::{Fetched, Location, MAX_OFFERS, Offer, SourceError, is_list, too_many};
 use crate::sync::download::Download;
-use crate::sync::options::SyncOptions;
-use crate::sync::pace::RateLimit;
-
-/// Where buckets are if nobody says.
-const REGION: &str = "us-east-1";
 
 /// Files of a bucket under one prefix, those of deeper folders left out.
 pub struct S3 {
     bucket: Operator,
-}
-
-/// HTTP with so many requests a second.
-struct Paced {
-    inner: ReqwestTransport,
-    limit: RateLimit,
-}
-
-// === impl HttpTransport for Paced ===
-
-impl HttpTransport for Paced {
-    async fn fetch(&self, request: Request<Buffer>) -> DalResult<Response<HttpBody>> {
-        self.limit.wait().await;
-        self.inner.fetch(request).await
-    }
 }
 
 // === impl S3 ===
@@ -51,7 +28,7 @@ impl S3 {
 
     /// The files under the prefix.
     pub async fn list(&self) -> Result<Vec<Offer>, SourceError> {
-        let failed = |why| sort_out(&why, "list the bucket");
+        let failed = |why| bucket_error(&why, "list the bucket");
         let mut entries = self.bucket.lister_options("/", ListOptions::default()).await.map_err(failed)?;
         let mut offers = Vec::new();
         while let Some(entry) = entries.try_next().await.map_err(failed)? {
@@ -78,7 +55,7 @@ impl S3 {
     pub async fn fetch(&self, offer: &Offer, mut download: Download) -> Result<Fetched, SourceError> {
         let if_match = (!offer.mark.is_empty()).then(|| offer.mark.clone());
         let options = ReaderOptions { if_match, ..ReaderOptions::default() };
-        let failed = |why| sort_out(&why, "read the file");
+        let failed = |why| bucket_error(&why, "read the file");
         let reader = self.bucket.reader_options(&offer.path, options).await.map_err(failed)?;
         let mut body = reader.into_stream(..).await.map_err(failed)?;
         while let Some(piece) = body.next().await {
@@ -88,82 +65,5 @@ impl S3 {
         }
         let file = download.finish(offer.name.clone(), offer.bytes)?;
         Ok(Fetched::Whole { file, mark: offer.mark.clone() })
-    }
-}
-
-/// The bucket of an `s3://` URL, with paths under the URL's own. The key is `access key id:secret access key`; without one
-/// the environment has them.
-pub fn bucket(
-    place: &Location,
-    key: Option<&str>,
-    options: &SyncOptions,
-    limit: &RateLimit,
-) -> Result<Operator, SourceError> {
-    open(opendal::services::S3::default(), place, key, options, limit)
-}
-
-/// The same with the environment's keys, for a bucket that may have Object Lock: that takes no upload without a checksum.
-pub fn lockable_bucket(place: &Location, options: &SyncOptions) -> Result<Operator, SourceError> {
-    let builder = opendal::services::S3::default().checksum_algorithm("crc32c");
-    open(builder, place, None, options, &RateLimit::new(u16::MAX))
-}
-
-fn open(
-    builder: opendal::services::S3,
-    place: &Location,
-    key: Option<&str>,
-    options: &SyncOptions,
-    limit: &RateLimit,
-) -> Result<Operator, SourceError> {
-    let bucket = place.url().host_str().unwrap_or_default();
-    let mut builder = builder.bucket(bucket).root(&place.path());
-    if !options.s3_endpoint.is_empty() {
-        builder = builder.endpoint(&options.s3_endpoint);
-    }
-    let in_environment = ["AWS_REGION", "AWS_DEFAULT_REGION"].iter().any(|name| std::env::var_os(name).is_some());
-    if !options.s3_region.is_empty() {
-        builder = builder.region(&options.s3_region);
-    } else if !in_environment {
-        builder = builder.region(REGION);
-    }
-    if let Some(key) = key {
-        let (id, secret) = key.split_once(':').ok_or_else(|| {
-            SourceError::never("its key must be the access key's id, a colon, and the secret access key")
-        })?;
-        builder = builder.access_key_id(id).secret_access_key(secret).disable_config_load().disable_ec2_metadata();
-    }
-    let transport = Paced { inner: ReqwestTransport::new(client(options)?), limit: limit.clone() };
-    let context = OperationContext::new().with_http_transport(HttpTransporter::new(transport));
-    let bucket = Operator::new(builder).map_err(|why| sort_out(&why, "prepare for object storage"))?;
-    Ok(bucket.with_context(context))
-}
-
-/// What went wrong, in words of our own: OpenDAL's name URLs and requests.
-fn sort_out(error: &opendal::Error, doing: &str) -> SourceError {
-    let never = |what: &str| SourceError::never(format!("{doing}: {what}"));
-    let later = |what: &str| SourceError::later(format!("{doing}: {what}"));
-    match error.kind() {
-        ErrorKind::NotFound => never("there is no such bucket or file"),
-        ErrorKind::PermissionDenied => never("it wants another key, or none was given"),
-        ErrorKind::ConfigInvalid => never("bucket, endpoint, region or key are not as they must be"),
-        ErrorKind::RateLimited => later("it asks for fewer requests"),
-        ErrorKind::ConditionNotMatch => later("the file changed after it was listed"),
-        ErrorKind::Unexpected if error.is_temporary() => later("the connection broke, or it could not answer"),
-        ErrorKind::Unexpected => later("it answers something else than object storage does"),
-        kind => never(&format!("it does not work: {kind}")),
-    }
-}
-
-/// The same for a place that is written to, and is not tried again.
-pub fn object_storage_cause(why: &opendal::Error) -> String {
-    let io = std::error::Error::source(why).and_then(|source| source.downcast_ref::<std::io::Error>());
-    match (why.kind(), io) {
-        (ErrorKind::NotFound, _) => "there is no such bucket, folder or file".into(),
-        (ErrorKind::PermissionDenied, _) => "the router may not do that there".into(),
-        (ErrorKind::ConfigInvalid, _) => "bucket, endpoint, region or key are not as they must be".into(),
-        (ErrorKind::RateLimited, _) => "it asks for fewer requests".into(),
-        (_, Some(io)) => io.to_string(),
-        (ErrorKind::Unexpected, None) => "it cannot be reached, or answers something else than it should".into(),
-        (kind, None) => format!("it does not work: {kind}"),
     }
 }

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use dnc_remote::{RateLimit, SyncOptions};
 use parking_lot::Mutex;
 use prost::bytes::Bytes;
 use russh::client::{self, Handle};
@@ -20,8 +21,6 @@ use tokio::time::timeout;
 
 use super::{Fetched, Location, MAX_OFFERS, Offer, SourceError, is_list, too_many};
 use crate::sync::download::Download;
-use crate::sync::options::SyncOptions;
-use crate::sync::pace::RateLimit;
 
 /// Bytes read at a time.
 const PIECE: usize = 256 << 10;

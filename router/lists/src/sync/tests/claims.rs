@@ -1,7 +1,7 @@
 //! Who syncs, when, and what happens to those who cannot go on.
 
+use dnc_cluster::testing::Lost;
 use dnc_core::registry::{Claim, Schedule, VersionState};
-use dnc_read::testing::Lost;
 
 use super::*;
 

@@ -1,7 +1,7 @@
 //! One number, asked of the origin of a list.
 
+use dnc_cluster::testing::{clear, listed, number};
 use dnc_core::tenant::DEFAULT_TENANT_ID;
-use dnc_read::testing::{clear, listed, number};
 
 use super::server::{Reply, Server};
 use super::*;

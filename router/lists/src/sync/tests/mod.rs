@@ -7,8 +7,8 @@ mod s3;
 mod server;
 mod sftp;
 
+use dnc_cluster::testing::Fake;
 use dnc_core::registry::{Fetch, SealedKey, Settings};
-use dnc_read::testing::Fake;
 
 use super::*;
 
@@ -62,7 +62,7 @@ impl Bench {
 
     /// The same, with a key for its source.
     fn with_key(self, key: &str) -> Self {
-        let secrets = crate::secrets::tests::secrets(7);
+        let secrets = crate::test_secrets(7);
         let sealed: SealedKey = secrets.seal(self.registry().id, key).expect("sealed");
         self.set(|fetch| fetch.key = Some(sealed));
         Self { syncs: self.syncs.with_secrets(secrets), ..self }

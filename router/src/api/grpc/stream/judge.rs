@@ -3,10 +3,10 @@
 use std::future::Future;
 
 use dnc_audit::Asked;
+use dnc_core::failure::MAX_ID_BYTES;
 use dnc_core::verdict::Asker;
 use dnc_proto::{Preparing, v1};
 use dnc_read::answer::{self, WRITTEN};
-use dnc_read::failure::MAX_ID_BYTES;
 use dnc_shortcut::framing::{self, PREFIX};
 use hyper::body::Bytes;
 use prost::Message;

@@ -149,7 +149,7 @@ where
 mod tests {
     use std::convert::Infallible;
 
-    use dnc_read::testing::number;
+    use dnc_cluster::testing::number;
     use futures::{StreamExt, stream};
     use hyper::body::Frame;
     use tonic::Code;

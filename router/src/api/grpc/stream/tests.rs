@@ -4,13 +4,13 @@ use std::future::poll_fn;
 use std::pin::Pin;
 use std::time::Duration;
 
-use dnc_shortcut::framing::{self, PREFIX};
-
-use crate::testing::serve;
+use dnc_cluster::testing::{Fake, clear, listed, number};
 use dnc_core::tenant::DEFAULT_TENANT_ID as TENANT;
 use dnc_proto::v1;
 use dnc_proto::v1::check_service_client::CheckServiceClient;
-use dnc_read::testing::{Fake, clear, listed, number};
+use dnc_shortcut::framing::{self, PREFIX};
+
+use crate::testing::serve;
 use hyper::body::{Body as _, Frame};
 use prost::Message;
 use tonic::Code;

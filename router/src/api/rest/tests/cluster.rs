@@ -1,9 +1,9 @@
 //! The cluster's operators over REST.
 
+use dnc_cluster::NodeReplicas;
+use dnc_cluster::testing::SHARDS;
 use dnc_core::catalog::{Change, NodeAddresses};
 use dnc_proto::internal::{Replica, ReplicasResponse};
-use dnc_read::route::NodeReplicas;
-use dnc_read::testing::SHARDS;
 
 use super::*;
 

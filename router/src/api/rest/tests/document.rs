@@ -3,7 +3,7 @@
 use axum::body::Body;
 use axum::body::to_bytes;
 use axum::http::{Method, Request, StatusCode};
-use dnc_read::testing::Fake;
+use dnc_cluster::testing::Fake;
 
 use super::{body, expect, get, send};
 

@@ -2,7 +2,7 @@
 
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
-use dnc_read::testing::Fake;
+use dnc_cluster::testing::Fake;
 use serde_json::json;
 use uuid::Uuid;
 

@@ -2,7 +2,7 @@
 
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
-use dnc_read::testing::Fake;
+use dnc_cluster::testing::Fake;
 use futures::stream;
 use prost::bytes::Bytes;
 
@@ -11,7 +11,7 @@ use super::{body, expect, expect_problem, get, post_text, send};
 const FILE: &str = "2026-11-9_201_x.txt";
 
 fn path(more: &str) -> String {
-    let yesterday = dnc_read::clock::today().yesterday().expect("there is one");
+    let yesterday = dnc_clock::today().yesterday().expect("there is one");
     format!("/api/v1/dnc/import?registry=federal&list_date={yesterday}{more}")
 }
 

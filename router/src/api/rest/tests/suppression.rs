@@ -2,7 +2,7 @@
 
 use axum::body::{Body, to_bytes};
 use axum::http::{Request, StatusCode};
-use dnc_read::testing::Fake;
+use dnc_cluster::testing::Fake;
 use serde_json::{Value, json};
 
 use super::{delete, expect, expect_problem, get, post, post_text, send};

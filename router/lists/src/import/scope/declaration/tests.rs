@@ -1,6 +1,6 @@
+use dnc_cluster::testing::Fake;
 use dnc_core::block::BlockSetBuilder;
 use dnc_core::registry::{Coverage, Settings};
-use dnc_read::testing::Fake;
 use jiff::civil::date;
 
 use super::*;

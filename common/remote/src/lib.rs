@@ -1,0 +1,21 @@
+//! Access to remote storage and servers, shared by list syncs, backups, the audit archive and webhooks.
+//!
+//! A [`Location`] is a parsed URL, [`bucket`] opens an S3 one, and [`client`] is an HTTP client with timeouts. [`SyncOptions`] are the
+//! router's `[sync]` settings, which configure both. No error here contains a credential or a query string.
+
+mod bucket;
+mod error;
+mod http_client;
+mod location;
+mod options;
+mod rate_limit;
+
+pub use self::bucket::{bucket, bucket_error, lockable_bucket, object_storage_cause};
+pub use self::error::{Again, SourceError};
+pub use self::http_client::{client, http_cause};
+pub use self::location::{BadLocation, Location};
+pub use self::options::SyncOptions;
+pub use self::rate_limit::RateLimit;
+
+/// What is said of a place that callers may not name.
+pub const NOT_ALLOWED: &str = "this router's settings do not allow this place: see sync.places";

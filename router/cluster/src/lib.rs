@@ -1,0 +1,19 @@
+//! The cluster as a router's services see it: the [`Cluster`] trait, and its implementation over the network, [`ClusterClient`].
+//!
+//! Checks are delegated to `dnc_read`. Everything else is here: writes, queries, barriers and node status (`client`), catalog changes
+//! ([`decide`]), the identity recorded with a change ([`actor`]), shared values ([`cells`]) and report counters ([`counting`]).
+
+pub mod actor;
+pub mod cells;
+mod client;
+mod cluster;
+pub mod counting;
+pub mod decide;
+pub mod telemetry;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
+
+pub use self::client::{
+    BarrierError, ClusterClient, NodeReplicas, NodeVersionStatus, NodeWarmed, QueryError, WriteError, node_clocks,
+};
+pub use self::cluster::{Cluster, SharedCluster, can_answer};
