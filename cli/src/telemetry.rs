@@ -31,7 +31,8 @@ pub const DEV: &str =
 /// Whose spans are traced, whatever is logged: our own, not those of the libraries below.
 const TRACED: [&str; 5] = ["dnc_router", "dnc_node", "dnc_meta", "dnc_meta_client", "dnc_consensus"];
 /// The crates that `dnc_router` is made of. Who names it in a filter means them too.
-const ROUTERS: [&str; 6] = ["dnc_read", "dnc_cluster", "dnc_clock", "dnc_lists", "dnc_optouts", "dnc_admin"];
+const ROUTERS: [&str; 7] =
+    ["dnc_pipeline", "dnc_read", "dnc_cluster", "dnc_clock", "dnc_lists", "dnc_optouts", "dnc_admin"];
 /// How long one export of traces may take.
 const EXPORT_LIMIT: Duration = Duration::from_secs(3);
 /// How long the last traces may take when the process ends: within the shutdown's own limit.
@@ -155,7 +156,7 @@ mod tests {
         let whole = with_crates("info, dnc_router=debug");
         assert_eq!(
             whole,
-            "dnc_read=debug,dnc_cluster=debug,dnc_clock=debug,dnc_lists=debug,dnc_optouts=debug,dnc_admin=debug,info, dnc_router=debug"
+            "dnc_pipeline=debug,dnc_read=debug,dnc_cluster=debug,dnc_clock=debug,dnc_lists=debug,dnc_optouts=debug,dnc_admin=debug,info, dnc_router=debug"
         );
         assert_eq!(with_crates("dnc_router::api=debug"), "dnc_router::api=debug");
     }

@@ -9,7 +9,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::ids::RegistryId;
 use crate::number::PhoneNumber;
 use crate::registry::RegistryKind;
-use crate::verdict::{Asker, Findings, Judgement, Now, Verdict, judge};
+use crate::verdict::{CallScope, Findings, Judgement, Now, Verdict, judge};
 use crate::view::View;
 
 /// For how many of a hundred numbers the gate heeds a registry. One that is in no rollout is enforced.
@@ -38,7 +38,7 @@ pub fn can_roll_out(kind: RegistryKind) -> bool {
 }
 
 /// Decides by a judgement, and by the view that made it.
-pub fn passage(number: PhoneNumber, judgement: &Judgement, view: &View, asker: &Asker, now: Now) -> Passage {
+pub fn passage(number: PhoneNumber, judgement: &Judgement, view: &View, asker: &CallScope, now: Now) -> Passage {
     let rollout = match (judgement.verdict, view.tenant(asker.tenant)) {
         (Verdict::Clear, _) => return Passage::Clear,
         (Verdict::Listed, Some(tenant)) => &tenant.rollout,

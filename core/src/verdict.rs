@@ -103,7 +103,7 @@ pub struct Judgement {
 
 /// Who asks, and about which call.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Asker {
+pub struct CallScope {
     /// The tenant.
     pub tenant: TenantId,
     /// For which brand the call is, if that is known.
@@ -148,7 +148,7 @@ pub struct LiveFinding {
 }
 
 /// Judges one number for one asker.
-pub fn judge(number: PhoneNumber, findings: &Findings, view: &View, asker: &Asker, now: Now) -> Judgement {
+pub fn judge(number: PhoneNumber, findings: &Findings, view: &View, asker: &CallScope, now: Now) -> Judgement {
     let Some(tenant) = view.tenant(asker.tenant) else {
         // A tenant that this view does not know holds nothing that could make a number clear.
         return Judgement::unknown(Cause::NotCovered);
@@ -196,7 +196,7 @@ pub fn judge(number: PhoneNumber, findings: &Findings, view: &View, asker: &Aske
 }
 
 /// The tenant's own entries that hold for this call.
-fn own_listings(findings: &Findings, view: &View, asker: &Asker) -> Vec<(Reason, Evidence)> {
+fn own_listings(findings: &Findings, view: &View, asker: &CallScope) -> Vec<(Reason, Evidence)> {
     let (brand, campaign) = (asker.brand.as_deref(), asker.campaign.as_deref());
     let own = findings.live.iter().filter(|e| e.tenant == asker.tenant && e.scope.holds_for(brand, campaign));
     own.map(|entry| {
@@ -213,7 +213,7 @@ fn own_listings(findings: &Findings, view: &View, asker: &Asker) -> Vec<(Reason,
 }
 
 /// The rules that match.
-fn rule_listings(number: PhoneNumber, view: &View, asker: &Asker) -> Vec<(Reason, Evidence)> {
+fn rule_listings(number: PhoneNumber, view: &View, asker: &CallScope) -> Vec<(Reason, Evidence)> {
     let matching = view.rules.matching(number, asker.tenant);
     matching
         .into_iter()
@@ -229,7 +229,7 @@ fn lift(
     listings: &mut [(Reason, Evidence)],
     findings: &Findings,
     view: &View,
-    asker: &Asker,
+    asker: &CallScope,
     now: Now,
 ) -> Option<(RequestId, Ground)> {
     let own: Vec<&Exemption> =
@@ -352,10 +352,10 @@ impl LiveFinding {
     }
 }
 
-impl Asker {
+impl CallScope {
     /// A tenant that does not say for which call it asks.
-    pub fn tenant(tenant: TenantId) -> Asker {
-        Asker { tenant, brand: None, campaign: None }
+    pub fn tenant(tenant: TenantId) -> CallScope {
+        CallScope { tenant, brand: None, campaign: None }
     }
 }
 

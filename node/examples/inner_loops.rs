@@ -15,7 +15,7 @@ use dnc_core::read_rule::Standing;
 use dnc_core::registry::{Coverage, RegistryKind, Settings, Source};
 use dnc_core::rule::{Pattern, Rule, RuleSet};
 use dnc_core::tenant::{DEFAULT_TENANT_ID, Tenant, Terms};
-use dnc_core::verdict::{Asker, Findings, Now};
+use dnc_core::verdict::{CallScope, Findings, Now};
 use dnc_core::view::{ActiveVersion, View, ViewRegistry};
 use dnc_node::shard::Resident;
 use jiff::civil::date;
@@ -71,7 +71,13 @@ mod measured {
     }
 
     #[inline(never)]
-    pub fn judge_numbers(view: &View, findings: &Findings, asker: &Asker, now: Now, numbers: &[PhoneNumber]) -> usize {
+    pub fn judge_numbers(
+        view: &View,
+        findings: &Findings,
+        asker: &CallScope,
+        now: Now,
+        numbers: &[PhoneNumber],
+    ) -> usize {
         numbers.iter().map(|number| judge(*number, findings, view, asker, now).evidence.len()).sum()
     }
 }
@@ -145,7 +151,7 @@ fn main() {
     let leases: Vec<[Standing; 1]> = (0..1_000).map(|_| [standing(1, true)]).collect();
     let (view, rules) = (view(), rules());
     let findings = Findings { bulk: vec![FEDERAL], ..Findings::default() };
-    let (asker, now) = (Asker::tenant(DEFAULT_TENANT_ID), Now { today: date(2026, 11, 21), ms: 1_795_000_000_000 });
+    let (asker, now) = (CallScope::tenant(DEFAULT_TENANT_ID), Now { today: date(2026, 11, 21), ms: 1_795_000_000_000 });
 
     black_box(measured::parse_numbers(black_box(&texts)));
     black_box(measured::shards_of_numbers(black_box(&numbers)));

@@ -3,15 +3,13 @@
 //! It holds nothing that could be lost: the catalog that it judges by is a copy, and what is being imported is spooled and thrown away.
 //! Routers and nodes meet in `dnc_proto` and `dnc_core` only.
 //!
-//! This crate is the doors (`api`), who may pass them (`authentication`), what is taken in at once (`admission`), and the wiring: [`run`] starts it and reads like a table of
-//! contents. What happens behind the doors is in crates of its own: `dnc_read` takes numbers to verdicts, `dnc_lists` loads lists,
-//! `dnc_optouts` keeps opt-outs, exemptions and rules, `dnc_audit` the audit log,
-//! `dnc_admin` is for the cluster's operators. [`client`] is the other end: what a
-//! caller uses.
+//! This crate has the API adapters (`api`) and the wiring: [`run`] starts a router and reads like a table of contents. The services are
+//! separate crates: `dnc_pipeline` admits requests and checks numbers, `dnc_lists` loads lists, `dnc_optouts` keeps opt-outs, exemptions
+//! and rules, `dnc_audit` the audit log, and `dnc_admin` serves operators. [`client`] is the Rust client.
 
-mod admission;
 mod api;
-mod authentication;
+#[cfg(test)]
+mod authentication_tests;
 mod caller;
 #[cfg(test)]
 mod client_tests;
@@ -38,6 +36,6 @@ pub use dnc_optouts::exempt::check_exemption;
 pub use dnc_read::route;
 pub use dnc_remote::SyncOptions;
 
-pub use self::authentication::{Mode as AuthenticationMode, TenantLimit, read_key as read_api_key};
 pub use self::options::{BadOptions, Options};
 pub use self::run::{Error, Listeners, run};
+pub use dnc_pipeline::{Mode as AuthenticationMode, TenantLimit, read_key as read_api_key};

@@ -14,8 +14,8 @@ use dnc_lists::import::ImportOptions;
 use dnc_lists::schedule::BadSchedule;
 use dnc_remote::SyncOptions;
 
-use crate::authentication::jwt::JwtOptions;
-use crate::authentication::{Mode, TenantLimit};
+use dnc_pipeline::jwt::JwtOptions;
+use dnc_pipeline::{Mode, TenantLimit};
 
 /// Numbers of one stream that are being checked at once.
 pub const STREAM_WINDOW: usize = 256;

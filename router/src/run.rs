@@ -25,11 +25,11 @@ use tracing::{info, warn};
 
 use crate::api::state::State;
 use crate::api::{grpc, rest};
-use crate::authentication::jwt::{BadJwks, PublicKeys, Tokens};
-use crate::authentication::{BadAdminKey, read_key};
 use crate::options::{BadOptions, Options};
 use crate::serve::{serve_grpc, serve_http};
 use crate::telemetry;
+use dnc_pipeline::jwt::{BadJwks, PublicKeys, Tokens};
+use dnc_pipeline::{BadAdminKey, read_key};
 
 /// Time for what is under way to end when the router stops.
 const SHUTDOWN: Duration = Duration::from_secs(5);
@@ -167,7 +167,7 @@ async fn run_on(
 
     servers.spawn(serve_grpc(grpc_listener, tls.clone(), services, state.clone(), serving.clone()));
     let app = rest::router(state.clone(), metrics);
-    servers.spawn(serve_http(http_listener, tls, app, state.admission.clone(), head, age, serving.clone()));
+    servers.spawn(serve_http(http_listener, tls, app, state.pipeline.clone(), head, age, serving.clone()));
 
     let failed = tokio::select! {
         () = stop.cancelled() => None,

@@ -10,6 +10,7 @@ use axum::Extension;
 use axum::http::{HeaderValue, header};
 use axum::response::Response;
 use dnc_meta_client::CoalescedWrites;
+use dnc_pipeline::{Peer, Pipeline, Ticket};
 use dnc_shortcut::call::Method;
 use dnc_shortcut::{Judge, Shortcut};
 use dnc_tls::{Port, Tls};
@@ -24,10 +25,9 @@ use tokio_util::sync::CancellationToken;
 use tower::Layer;
 use tower::util::MapResponse;
 
-use crate::admission::{Admission, Admit, Permit};
 use crate::api::grpc::{Services, ShortcutHandler};
+use crate::api::rest::App;
 use crate::api::state::State;
-use crate::authentication::{Authenticate, Peer};
 use crate::run::Error;
 
 /// How often an idle gRPC connection is asked whether it lives, and how long it may take to answer.
@@ -63,13 +63,8 @@ pub async fn serve_grpc(
     state: State,
     stop: CancellationToken,
 ) -> Result<(), Error> {
-    let (admission, shortcut) = (state.admission.clone(), state.options.shortcut);
-    let age = Some(state.options.max_connection_age());
-    let services = Admit::new(services, admission.clone());
-    let authenticated = |peer: &Arc<Peer>| {
-        let authentication = state.authentication.clone();
-        TowerToHyperService::new(Authenticate::new(services.clone(), authentication, Arc::clone(peer)))
-    };
+    let (pipeline, age) = (&state.pipeline, Some(state.options.max_connection_age()));
+    let services = |peer| TowerToHyperService::new(services.for_peer(peer));
     let door = Door { listener, tls, port: Port::Grpc };
     let mut server = http2::Builder::new(TokioExecutor::new());
     server
@@ -81,21 +76,21 @@ pub async fn serve_grpc(
         .max_pending_accept_reset_streams(MAX_STREAMS as usize)
         .initial_stream_window_size(STREAM_BYTES)
         .initial_connection_window_size(CONNECTION_BYTES);
-    if shortcut {
+    if state.options.shortcut {
         let converse = |connection: Connection| {
             let peer = connection.peer();
-            let judge: Arc<dyn Judge<Permit = Permit>> =
-                Arc::new(ShortcutHandler { state: state.clone(), peer: Arc::clone(&peer) });
+            let judge: Arc<dyn Judge<Permit = Ticket>> =
+                Arc::new(ShortcutHandler { pipeline: pipeline.clone(), peer: Arc::clone(&peer) });
             let connection = Shortcut::new(CoalescedWrites::new(connection), judge);
-            server.serve_connection(TokioIo::new(connection), authenticated(&peer))
+            server.serve_connection(TokioIo::new(connection), services(peer))
         };
-        serve_all(door, admission, converse, |served| served.graceful_shutdown(), age, stop).await;
+        serve_all(door, pipeline, converse, |served| served.graceful_shutdown(), age, stop).await;
     } else {
         let converse = |connection: Connection| {
-            let services = authenticated(&connection.peer());
+            let services = services(connection.peer());
             server.serve_connection(TokioIo::new(CoalescedWrites::new(connection)), services)
         };
-        serve_all(door, admission, converse, |served| served.graceful_shutdown(), age, stop).await;
+        serve_all(door, pipeline, converse, |served| served.graceful_shutdown(), age, stop).await;
     }
     Ok(())
 }
@@ -106,8 +101,8 @@ pub async fn serve_grpc(
 pub async fn serve_http(
     listener: TcpListener,
     tls: Tls,
-    app: axum::Router,
-    admission: Admission,
+    app: App,
+    pipeline: Pipeline,
     head: Duration,
     age: Duration,
     stop: CancellationToken,
@@ -128,14 +123,14 @@ pub async fn serve_http(
             .with_upgrades()
     };
     let door = Door { listener, tls, port: Port::Http };
-    serve_all(door, admission, converse, |served| served.graceful_shutdown(), None, stop).await;
+    serve_all(door, &pipeline, converse, |served| served.graceful_shutdown(), None, stop).await;
     Ok(())
 }
 
 /// Converses on each connection until `stop`, or until it is as old as one may get; then it is told to `end` with what is under way.
 async fn serve_all<F>(
     door: Door,
-    admission: Admission,
+    pipeline: &Pipeline,
     converse: impl Fn(Connection) -> F,
     end: fn(Pin<&mut F>),
     age: Option<Duration>,
@@ -155,7 +150,7 @@ async fn serve_all<F>(
                     connections.spawn(finish(converse(connection), end, age.map(jittered), stop.clone()));
                 }
             }
-            (socket, permit) = accept(&door.listener, &admission) => {
+            (socket, permit) = accept(&door.listener, pipeline) => {
                 let (tls, port) = (door.tls.clone(), door.port);
                 beginning.spawn(async move {
                     Some(Connection { socket: tls.accept(socket, port).await?, _permit: permit })
@@ -200,11 +195,11 @@ async fn finish<F: Future<Output = hyper::Result<()>>>(
 }
 
 /// The next connection for which there is a place; the others are closed.
-async fn accept(listener: &TcpListener, admission: &Admission) -> (TcpStream, OwnedSemaphorePermit) {
+async fn accept(listener: &TcpListener, pipeline: &Pipeline) -> (TcpStream, OwnedSemaphorePermit) {
     loop {
         match listener.accept().await {
             Ok((socket, _)) => {
-                if let Some(place) = admission.connection() {
+                if let Some(place) = pipeline.admit_connection() {
                     return (socket, place);
                 }
             }
@@ -283,10 +278,10 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let address = listener.local_addr().expect("bound");
         let options = Options { max_connections: 1, ..Options::default() };
-        let admission = Admission::new(&options, Fake::founded().into());
-        let app = axum::Router::new().route("/", get(async || "well"));
+        let pipeline = State::new(Fake::founded().into(), Arc::new(options), CancellationToken::new()).pipeline.clone();
+        let app = App::trim_trailing_slash(axum::Router::new().route("/", get(async || "well")));
         let stop = CancellationToken::new();
-        let served = tokio::spawn(serve_http(listener, Tls::clear(), app, admission, head, age, stop.clone()));
+        let served = tokio::spawn(serve_http(listener, Tls::clear(), app, pipeline, head, age, stop.clone()));
         (address, stop, served)
     }
 

@@ -2,15 +2,17 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use dnc_cluster::testing::Fake;
+use dnc_pipeline::jwt::Tokens;
+use dnc_pipeline::{Api, Peer, RequestHead, Ticket};
 use dnc_tls::Tls;
 use tokio::net::TcpListener;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::api::grpc;
 use crate::api::state::State;
-use crate::authentication::jwt::Tokens;
 use crate::options::Options;
 use crate::serve::serve_grpc;
 
@@ -34,4 +36,19 @@ pub async fn serve_to(fake: &Fake, ready: bool, options: Options, tokens: Option
     grpc::report(&health, ready).await;
     tokio::spawn(serve_grpc(listener, Tls::clear(), services, state, stop.clone()));
     (address, stop.drop_guard())
+}
+
+/// The ticket of a request without a key, from a new pipeline.
+pub fn ticket(fake: &Fake, options: Options, api: Api, timeout: Option<Duration>) -> Ticket {
+    let state = State::new(fake.shared(), Arc::new(options), CancellationToken::new());
+    let peer = &Peer::default();
+    let head = RequestHead { api, endpoint: None, peer, credential: None, tenant: None, request_id: "r", timeout };
+    state.pipeline.admit(head).expect("admitted")
+}
+
+/// A gRPC request as a service receives it.
+pub fn request_with<M>(ticket: Ticket, message: M) -> tonic::Request<M> {
+    let mut request = tonic::Request::new(message);
+    request.extensions_mut().insert(ticket);
+    request
 }

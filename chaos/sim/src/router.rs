@@ -12,10 +12,10 @@ use dnc_core::ids::{RegistryId, ShardId, VersionId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::query::{ShardAnswer, ShardQuery};
 use dnc_core::tenant::DEFAULT_TENANT_ID;
-use dnc_core::verdict::{Asker, Cause, Judgement, Verdict};
+use dnc_core::verdict::{CallScope, Cause, Judgement, Verdict};
 use dnc_meta_client::{CatalogCache, MetaClient, ProposeError, VoterChange};
 use dnc_proto::internal::VotersResponse;
-use dnc_read::route::{Checked, Environment, ReadPolicy, ShardClient};
+use dnc_read::route::{CheckResults, Environment, ReadPolicy, ShardClient};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -103,7 +103,7 @@ fn handler(reach: Reach) -> Handler {
             match path.as_str() {
                 CHECKS => {
                     let numbers: Vec<PhoneNumber> = codec::decode(&body).map_err(malformed)?;
-                    let asker = Asker { tenant: DEFAULT_TENANT_ID, brand: None, campaign: None };
+                    let asker = CallScope { tenant: DEFAULT_TENANT_ID, brand: None, campaign: None };
                     let checked = reach.route.check(&numbers, &asker, "", Instant::now() + CHECK).await;
                     let judged = (0..numbers.len()).filter_map(|at| checked.judgements.get(at));
                     let seen: Vec<Seen> = judged.map(|judged| seen(judged.judgement())).collect();
@@ -162,7 +162,13 @@ impl Reach {
 
 #[tonic::async_trait]
 impl Cluster for Reach {
-    async fn check(&self, numbers: &[PhoneNumber], asker: &Asker, request_id: &str, deadline: Instant) -> Checked {
+    async fn check(
+        &self,
+        numbers: &[PhoneNumber],
+        asker: &CallScope,
+        request_id: &str,
+        deadline: Instant,
+    ) -> CheckResults {
         self.route.check(numbers, asker, request_id, deadline).await
     }
 

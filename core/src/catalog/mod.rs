@@ -137,6 +137,11 @@ pub struct NextIds {
 // === impl Catalog ===
 
 impl Catalog {
+    /// The cluster's secret under which API keys are hashed; `None` before the cluster is bootstrapped.
+    pub fn hmac_key(&self) -> Option<[u8; 32]> {
+        self.founding.as_ref().map(|founding| founding.log_key)
+    }
+
     /// Finds a registry by its name.
     pub fn registry_named(&self, name: &str) -> Option<&Registry> {
         self.registries.values().find(|r| r.name == name)

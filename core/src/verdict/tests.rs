@@ -78,7 +78,7 @@ fn on(today: Date) -> Now {
 }
 
 fn ask(text: &str, findings: &Findings, view: &View, today: Date) -> Judgement {
-    judge(number(text), findings, view, &Asker::tenant(DEFAULT_TENANT_ID), on(today))
+    judge(number(text), findings, view, &CallScope::tenant(DEFAULT_TENANT_ID), on(today))
 }
 
 const TODAY: Date = date(2026, 11, 21);
@@ -194,7 +194,7 @@ fn a_tenant_is_not_answered_from_what_it_does_not_hold() {
     let findings =
         Findings { bulk: vec![FEDERAL, LITIGATION], live: vec![opt_out(INTERNAL, Origin::Consumer)], ..nothing() };
     let mut view = view();
-    let asks = |view: &View| judge(number("2015550100"), &findings, view, &Asker::tenant(OTHER_TENANT), on(TODAY));
+    let asks = |view: &View| judge(number("2015550100"), &findings, view, &CallScope::tenant(OTHER_TENANT), on(TODAY));
     let judged = asks(&view);
     assert_eq!(judged.verdict, Verdict::Unknown(Cause::NotCovered));
     assert!(judged.evidence.is_empty());
@@ -212,7 +212,7 @@ fn a_tenant_is_not_answered_from_what_it_does_not_hold() {
 
 #[test]
 fn a_tenant_that_nobody_knows_is_never_told_that_a_number_is_clear() {
-    let stranger = Asker::tenant(TenantId(99));
+    let stranger = CallScope::tenant(TenantId(99));
     let judged = judge(number("2015550155"), &nothing(), &view(), &stranger, on(TODAY));
     assert_eq!(judged.verdict, Verdict::Unknown(Cause::NotCovered));
 }
@@ -249,7 +249,7 @@ fn a_scoped_suppression_holds_for_its_calls_and_for_those_that_do_not_say() {
     let entry = LiveFinding { scope: Scope::Brand("acme".into()), ..opt_out(INTERNAL, Origin::Consumer) };
     let findings = Findings { live: vec![entry], ..nothing() };
     let verdict = |brand: Option<&str>| {
-        let asker = Asker { brand: brand.map(str::to_owned), ..Asker::tenant(DEFAULT_TENANT_ID) };
+        let asker = CallScope { brand: brand.map(str::to_owned), ..CallScope::tenant(DEFAULT_TENANT_ID) };
         judge(number("2015550155"), &findings, &view(), &asker, on(TODAY)).verdict
     };
     assert_eq!(verdict(None), Verdict::Listed);
@@ -318,7 +318,7 @@ fn a_rollout_lets_pass_only_what_is_clear_but_for_its_registries() {
     let rollout = [FEDERAL, LITIGATION, INTERNAL].map(|registry| (registry, shadow)).into();
     view.tenants.insert(Tenant { rollout, ..Tenant::new(DEFAULT_TENANT_ID, "default", Terms::everything()) });
     let gate = |text: &str, findings: &Findings, view: &View, today| {
-        passage(number(text), &ask(text, findings, view, today), view, &Asker::tenant(DEFAULT_TENANT_ID), on(today))
+        passage(number(text), &ask(text, findings, view, today), view, &CallScope::tenant(DEFAULT_TENANT_ID), on(today))
     };
     let federal = Findings { bulk: vec![FEDERAL], ..nothing() };
     assert_eq!(gate("2015550155", &nothing(), &view, TODAY), Passage::Clear);

@@ -9,7 +9,7 @@ use dnc_core::ids::{RegistryId, VersionId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::registry::{Content, Coverage, Extent, LoadReport, RegistryKind, Settings, Source, VersionState, Waiver};
 use dnc_core::tenant::{AreaSet, DEFAULT_TENANT_ID, Requires, Terms};
-use dnc_core::verdict::{Asker, Cause, Fault, Findings, Judgement, Now, Verdict, judge};
+use dnc_core::verdict::{CallScope, Cause, Fault, Findings, Judgement, Now, Verdict, judge};
 use dnc_core::view::View;
 use jiff::civil::{Date, date};
 use proptest::collection::vec;
@@ -46,7 +46,7 @@ fn source(list_date: Date, file: u128) -> Source {
 
 fn ask(view: &View, number: &str) -> Judgement {
     let number = PhoneNumber::parse(number).unwrap();
-    judge(number, &Findings::default(), view, &Asker::tenant(DEFAULT_TENANT_ID), Now { today: TODAY, ms: 1 })
+    judge(number, &Findings::default(), view, &CallScope::tenant(DEFAULT_TENANT_ID), Now { today: TODAY, ms: 1 })
 }
 
 impl Desk {

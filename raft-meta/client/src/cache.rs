@@ -33,14 +33,14 @@ struct Inner {
 }
 
 struct State {
-    known: Arc<Known>,
+    known: Arc<CatalogSnapshot>,
     /// The newest last.
     views: VecDeque<Arc<View>>,
 }
 
 /// A catalog and the view that it makes.
 #[derive(Debug, Default)]
-pub struct Known {
+pub struct CatalogSnapshot {
     /// The catalog.
     pub catalog: Catalog,
     /// What judges checks by it.
@@ -102,7 +102,7 @@ impl Default for CatalogCache {
 impl CatalogCache {
     /// Knows nothing yet: a catalog of revision 0.
     pub fn new() -> Self {
-        let known = Arc::new(Known::default());
+        let known = Arc::new(CatalogSnapshot::default());
         let views = VecDeque::from([Arc::clone(&known.view)]);
         Self {
             inner: Arc::new(Inner {
@@ -115,7 +115,7 @@ impl CatalogCache {
     }
 
     /// The newest catalog that this process knows.
-    pub fn get(&self) -> Arc<Known> {
+    pub fn get(&self) -> Arc<CatalogSnapshot> {
         Arc::clone(&self.inner.state.load().known)
     }
 
@@ -158,7 +158,7 @@ impl CatalogCache {
             }
             view
         };
-        let known = Arc::new(Known { catalog, view, too_old: known.too_old });
+        let known = Arc::new(CatalogSnapshot { catalog, view, too_old: known.too_old });
         self.inner.state.store(Arc::new(State { known, views }));
         self.inner.revision.send_replace(revision);
         self.inner.newer.notify_waiters();
@@ -180,8 +180,8 @@ impl CatalogCache {
         let state = self.inner.state.load_full();
         if state.known.too_old.is_none() {
             error!("{by}");
-            let Known { catalog, view, .. } = state.known.as_ref();
-            let known = Known { catalog: catalog.clone(), view: Arc::clone(view), too_old: Some(by) };
+            let CatalogSnapshot { catalog, view, .. } = state.known.as_ref();
+            let known = CatalogSnapshot { catalog: catalog.clone(), view: Arc::clone(view), too_old: Some(by) };
             self.inner.state.store(Arc::new(State { known: Arc::new(known), views: state.views.clone() }));
             self.inner.revision.send_modify(|_| ());
         }
@@ -211,7 +211,11 @@ impl CatalogCache {
     }
 
     /// Waits until the catalog is as `f` wants it.
-    pub async fn wait_for(&self, limit: Duration, f: impl Fn(&Catalog) -> bool) -> Result<Arc<Known>, TimedOut> {
+    pub async fn wait_for(
+        &self,
+        limit: Duration,
+        f: impl Fn(&Catalog) -> bool,
+    ) -> Result<Arc<CatalogSnapshot>, TimedOut> {
         let wait = async {
             loop {
                 let mut newer = std::pin::pin!(self.inner.newer.notified());

@@ -15,7 +15,7 @@ pub mod nodes;
 mod threads;
 pub mod trace;
 
-pub use self::cache::{CatalogCache, Known, NotTaken, OtherCluster, TimedOut};
+pub use self::cache::{CatalogCache, CatalogSnapshot, NotTaken, OtherCluster, TimedOut};
 pub use self::client::{MetaClient, ProposeError, VoterChange, channel, cluster_text, describe, release_message};
 pub use self::coalesce::CoalescedWrites;
 pub use self::follow::{Misfit, NotOne, follow, take};

@@ -10,11 +10,11 @@ use dnc_clock::now_ms;
 use dnc_cluster::SharedCluster;
 use dnc_cluster::decide::{self, ChangeError};
 use dnc_core::access::{ApiKey, Denied, KeyId, KeyRecord, ParseKeyIdError, ParseRoleError, Principal, Role};
-use dnc_core::catalog::{Catalog, Change, Refusal};
+use dnc_core::catalog::{Change, Refusal};
 use dnc_core::failure::{Failure, Invalid, Kind};
 use dnc_core::ids::TenantId;
 use dnc_core::registry::check_name;
-use dnc_meta_client::Known;
+use dnc_meta_client::CatalogSnapshot;
 use dnc_proto::v1;
 use rand::Rng;
 use tracing::info;
@@ -36,7 +36,7 @@ pub struct ApiKeys {
 /// A key that was just made, and the catalog that it is in.
 pub struct Created {
     /// The catalog.
-    pub known: Arc<Known>,
+    pub known: Arc<CatalogSnapshot>,
     /// What the catalog knows of it.
     pub record: Arc<KeyRecord>,
     /// The key itself.
@@ -95,7 +95,7 @@ impl ApiKeys {
     }
 
     /// The keys that they see, in the order in which they were made; and the catalog they are in.
-    pub fn list(&self, by: &Principal) -> (Arc<Known>, Vec<Arc<KeyRecord>>) {
+    pub fn list(&self, by: &Principal) -> (Arc<CatalogSnapshot>, Vec<Arc<KeyRecord>>) {
         let known = self.cluster.known();
         let mut keys: Vec<_> = known.catalog.keys.all.values().filter(|key| sees(by, key)).cloned().collect();
         keys.sort_by_key(|key| key.created_ms);
@@ -147,7 +147,7 @@ impl ApiKeys {
     }
 
     /// Ends a key: once this is answered no router takes it.
-    pub async fn revoke(&self, by: &Principal, id: &str) -> Result<(Arc<Known>, Arc<KeyRecord>), Error> {
+    pub async fn revoke(&self, by: &Principal, id: &str) -> Result<(Arc<CatalogSnapshot>, Arc<KeyRecord>), Error> {
         let deadline = decide::deadline();
         let key = self.find(by, id).await?.id;
         if by.key == Some(key) {
@@ -169,8 +169,7 @@ impl ApiKeys {
 
     /// A new key and its record.
     fn make(&self, record: impl FnOnce(KeyId, [u8; 32]) -> KeyRecord) -> Result<(ApiKey, KeyRecord), Error> {
-        let cluster_key =
-            cluster_key(&self.cluster.known().catalog).ok_or(ChangeError::Refused(Refusal::NotFounded))?;
+        let cluster_key = self.cluster.known().catalog.hmac_key().ok_or(ChangeError::Refused(Refusal::NotFounded))?;
         let key = generate();
         let digest = key.digest(&cluster_key);
         Ok((key, record(ApiKey::id(&digest), digest)))
@@ -186,11 +185,6 @@ impl ApiKeys {
         info!(key = %record.id, role = %record.role, "API key made");
         Ok(Created { known, record: Arc::new(record), key })
     }
-}
-
-/// The key under which the catalog knows the keys of callers.
-pub fn cluster_key(catalog: &Catalog) -> Option<[u8; 32]> {
-    catalog.founding.as_ref().map(|founding| founding.log_key)
 }
 
 fn at_most(field: &'static str, value: u64, max: u64) -> Result<(), Invalid> {

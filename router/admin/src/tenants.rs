@@ -11,7 +11,7 @@ use dnc_core::ids::{RegistryId, TenantId};
 use dnc_core::place::Regions;
 use dnc_core::registry::check_name;
 use dnc_core::tenant::{AreaSet, Holds, Requires, Tenant, Terms};
-use dnc_meta_client::Known;
+use dnc_meta_client::CatalogSnapshot;
 use dnc_proto::v1;
 use tracing::info;
 
@@ -29,7 +29,7 @@ pub struct Tenants {
 #[derive(Clone, Debug)]
 pub struct Found {
     /// The catalog.
-    pub known: Arc<Known>,
+    pub known: Arc<CatalogSnapshot>,
     id: TenantId,
 }
 
@@ -87,7 +87,7 @@ impl Tenants {
     }
 
     /// All tenants, and the catalog they are in.
-    pub fn list(&self) -> Arc<Known> {
+    pub fn list(&self) -> Arc<CatalogSnapshot> {
         self.cluster.known()
     }
 

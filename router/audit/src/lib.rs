@@ -50,7 +50,7 @@ use self::archiver::Archiver;
 pub use self::error::Error;
 pub use self::export::Format;
 pub use self::options::AuditOptions;
-pub use self::record::{Asked, Checked, Recorder};
+pub use self::record::{AuditIds, CheckRecord, Recorder};
 pub use self::report::html;
 pub use self::search::shown;
 pub use self::verify::{Offline, verify_offline};

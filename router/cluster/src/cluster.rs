@@ -13,10 +13,10 @@ use dnc_core::feed;
 use dnc_core::ids::{RegistryId, ShardId, VersionId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::query::{ShardAnswer, ShardQuery};
-use dnc_core::verdict::Asker;
-use dnc_meta_client::{CatalogCache, Known, ProposeError, TimedOut, VoterChange};
+use dnc_core::verdict::CallScope;
+use dnc_meta_client::{CatalogCache, CatalogSnapshot, ProposeError, TimedOut, VoterChange};
 use dnc_proto::internal::VotersResponse;
-use dnc_read::route::{Checked, ShardClient};
+use dnc_read::route::{CheckResults, ShardClient};
 use tokio::time::Instant;
 
 use crate::actor;
@@ -26,7 +26,13 @@ use crate::{BarrierError, ClusterClient, NodeReplicas, NodeVersionStatus, NodeWa
 #[tonic::async_trait]
 pub trait Cluster: Send + Sync + 'static {
     /// Judges numbers for one asker by one view. Never fails: what cannot be known is UNKNOWN.
-    async fn check(&self, numbers: &[PhoneNumber], asker: &Asker, request_id: &str, deadline: Instant) -> Checked;
+    async fn check(
+        &self,
+        numbers: &[PhoneNumber],
+        asker: &CallScope,
+        request_id: &str,
+        deadline: Instant,
+    ) -> CheckResults;
 
     /// Writes a command to a shard's log, and repeats it as needed until the deadline.
     async fn write(&self, shard: ShardId, command: &ShardCommand, deadline: Instant) -> Result<ShardReply, WriteError>;
@@ -64,7 +70,7 @@ pub trait Cluster: Send + Sync + 'static {
     fn cache(&self) -> &CatalogCache;
 
     /// The catalog as this router knows it.
-    fn known(&self) -> Arc<Known> {
+    fn known(&self) -> Arc<CatalogSnapshot> {
         self.cache().get()
     }
 
@@ -91,7 +97,7 @@ impl SharedCluster {
         &self,
         limit: Duration,
         f: impl Fn(&Catalog) -> bool + Send + Sync,
-    ) -> Result<Arc<Known>, TimedOut> {
+    ) -> Result<Arc<CatalogSnapshot>, TimedOut> {
         self.cache().wait_for(limit, f).await
     }
 }
@@ -114,7 +120,13 @@ impl<T: Cluster> From<T> for SharedCluster {
 
 #[tonic::async_trait]
 impl Cluster for ClusterClient {
-    async fn check(&self, numbers: &[PhoneNumber], asker: &Asker, request_id: &str, deadline: Instant) -> Checked {
+    async fn check(
+        &self,
+        numbers: &[PhoneNumber],
+        asker: &CallScope,
+        request_id: &str,
+        deadline: Instant,
+    ) -> CheckResults {
         ShardClient::check(self, numbers, asker, request_id, deadline).await
     }
 

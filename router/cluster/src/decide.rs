@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_core::catalog::{Catalog, Change, Decision, Refusal};
-use dnc_meta_client::{Known, ProposeError};
+use dnc_meta_client::{CatalogSnapshot, ProposeError};
 use dnc_planted::Bug;
 use tokio::time::Instant;
 
@@ -101,7 +101,7 @@ pub async fn propose(
     cluster: &SharedCluster,
     change: &Change,
     deadline: Instant,
-) -> Result<(Decision, Arc<Known>), ChangeError> {
+) -> Result<(Decision, Arc<CatalogSnapshot>), ChangeError> {
     let proposed = cluster.propose(change, left(deadline).min(PROPOSE)).await;
     heard(cluster, proposed, deadline).await
 }
@@ -111,7 +111,7 @@ pub async fn heard(
     cluster: &SharedCluster,
     proposed: Result<Decision, ProposeError>,
     deadline: Instant,
-) -> Result<(Decision, Arc<Known>), ChangeError> {
+) -> Result<(Decision, Arc<CatalogSnapshot>), ChangeError> {
     let decision = proposed.map_err(|why| match why {
         ProposeError::Rejected(why) => ChangeError::NotTaken(why),
         ProposeError::TimedOut { .. } => ChangeError::Unconfirmed,
@@ -130,7 +130,7 @@ pub async fn heard(
 }
 
 /// Makes sure that no check is judged by a catalog older than this one from here on.
-pub async fn confirm(cluster: &SharedCluster, known: &Known, deadline: Instant) -> Result<(), ChangeError> {
+pub async fn confirm(cluster: &SharedCluster, known: &CatalogSnapshot, deadline: Instant) -> Result<(), ChangeError> {
     let revision = known.catalog.revision;
     if dnc_planted::is(Bug::RuleBeforeBarrier) {
         return Ok(());
@@ -143,14 +143,14 @@ pub async fn decide(
     cluster: &SharedCluster,
     change: &Change,
     deadline: Instant,
-) -> Result<(Decision, Arc<Known>), ChangeError> {
+) -> Result<(Decision, Arc<CatalogSnapshot>), ChangeError> {
     let (decision, known) = propose(cluster, change, deadline).await?;
     confirm(cluster, &known, deadline).await?;
     Ok((decision, known))
 }
 
 /// The catalog once `f` finds in it what it looks for, which another router may have made a moment ago; or as it is.
-pub async fn recent(cluster: &SharedCluster, f: impl Fn(&Catalog) -> bool + Send + Sync) -> Arc<Known> {
+pub async fn recent(cluster: &SharedCluster, f: impl Fn(&Catalog) -> bool + Send + Sync) -> Arc<CatalogSnapshot> {
     match cluster.wait_for(RECENT, f).await {
         Ok(known) => known,
         Err(_) => cluster.known(),

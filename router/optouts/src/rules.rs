@@ -16,7 +16,7 @@ use dnc_core::ids::{BadRequestId, RequestId, TenantId};
 use dnc_core::rule::{Pattern, Rule};
 use dnc_core::suppression::MAX_TEXT;
 use dnc_core::tenant::DEFAULT_TENANT_ID;
-use dnc_meta_client::{CatalogCache, Known};
+use dnc_meta_client::{CatalogCache, CatalogSnapshot};
 use dnc_proto::v1;
 use tokio_util::sync::CancellationToken;
 use tracing::info;
@@ -82,7 +82,7 @@ impl Rules {
     }
 
     /// The rules that a tenant sees, of one type or all, in the order of their ids; and the catalog they are in.
-    pub fn list(&self, tenant: TenantId, kind: &str) -> Result<(Arc<Known>, Vec<Arc<Rule>>), Invalid> {
+    pub fn list(&self, tenant: TenantId, kind: &str) -> Result<(Arc<CatalogSnapshot>, Vec<Arc<Rule>>), Invalid> {
         if !["", "area_code", "exchange", "prefix", "regex"].contains(&kind) {
             return Err(Invalid::new("type", "area_code, exchange, prefix or regex"));
         }
@@ -93,7 +93,7 @@ impl Rules {
     }
 
     /// One rule that a tenant sees; waits a moment for one that another router may just have made.
-    pub async fn get(&self, tenant: TenantId, id: &str) -> Result<(Arc<Known>, Arc<Rule>), Error> {
+    pub async fn get(&self, tenant: TenantId, id: &str) -> Result<(Arc<CatalogSnapshot>, Arc<Rule>), Error> {
         let id: RequestId = id.parse().map_err(|why: BadRequestId| Invalid::new("id", why.to_string()))?;
         let known = decide::recent(&self.cluster, |catalog| catalog.rules.contains_key(&id)).await;
         let rule = known.catalog.rules.get(&id).filter(|rule| sees(tenant, rule)).cloned();
@@ -101,7 +101,11 @@ impl Rules {
     }
 
     /// Adds a rule; one that repeats a request finds what that made.
-    pub async fn add(&self, tenant: TenantId, request: v1::AddRuleRequest) -> Result<(Arc<Known>, Arc<Rule>), Error> {
+    pub async fn add(
+        &self,
+        tenant: TenantId,
+        request: v1::AddRuleRequest,
+    ) -> Result<(Arc<CatalogSnapshot>, Arc<Rule>), Error> {
         let deadline = decide::deadline();
         let pattern = Pattern::parse(&request.r#type, &request.pattern).map_err(|why| {
             let field = if why == dnc_core::rule::BadPattern::Type { "type" } else { "pattern" };

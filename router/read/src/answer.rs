@@ -2,6 +2,7 @@
 //!
 //! gRPC takes its messages from here, and REST shows them as `dnc_proto::json` has them.
 
+use std::io::Write;
 use std::sync::Arc;
 
 use dnc_core::exemption::Ground;
@@ -9,6 +10,7 @@ use dnc_core::hex;
 use dnc_core::ids::RequestId;
 use dnc_core::number::{NumberError, PhoneNumber};
 use dnc_core::verdict::{Cause, Evidence, Fault, Judgement, Missing, Reason, Verdict};
+use dnc_proto::json::CheckAnswer;
 use dnc_proto::{PreparedResponse, Preparing, v1};
 use jiff::Timestamp;
 
@@ -31,6 +33,48 @@ pub struct Answer {
     pub revision: u64,
     /// When.
     pub checked_at: Timestamp,
+}
+
+/// Writes answers as the JSON of [`CheckAnswer`]. The judgement with its evidence is most of that text, and is serialized only once.
+pub struct JsonWriter {
+    /// The fields after the judgement, and the closing brace.
+    end: Vec<u8>,
+}
+
+// === impl JsonWriter ===
+
+impl JsonWriter {
+    /// The size of an answer with the evidence of one list.
+    pub const USUAL_BYTES: usize = 512;
+    const START: &str = r#"{"phone_number":""#;
+
+    /// A writer for the answers of one request. An empty `call_id` is left out.
+    pub fn new(revision: u64, checked_at: Timestamp, call_id: &str) -> Self {
+        let mut end = Vec::with_capacity(96);
+        write!(end, r#","revision":{revision},"checked_at":"{checked_at}""#).expect("a vector grows");
+        if !call_id.is_empty() {
+            end.extend_from_slice(br#","call_id":"#);
+            serde_json::to_writer(&mut end, call_id).expect("a string is JSON");
+        }
+        end.push(b'}');
+        Self { end }
+    }
+
+    /// Appends one answer.
+    pub fn write(&self, answer: &Answer, json: &mut Vec<u8>) {
+        for part in
+            [Self::START.as_bytes(), answer.number.text().as_bytes(), answer.judged.json().as_bytes(), &self.end]
+        {
+            json.extend_from_slice(part);
+        }
+    }
+
+    /// The text between the number and the revision, which depends on the judgement alone.
+    pub(crate) fn shared(judged: &SharedJudgement) -> String {
+        let json = serde_json::to_string(&CheckAnswer::of(&shared(judged))).expect("strings and numbers are JSON");
+        let middle = json.strip_prefix(Self::START).and_then(|json| json.strip_suffix(r#","revision":0}"#));
+        middle.expect("the number comes first, and the fields of the request come last").to_owned()
+    }
 }
 
 // === impl Answer ===
@@ -259,6 +303,12 @@ mod tests {
                 let answer = Answer { number, judged, revision: 7, checked_at: Timestamp::UNIX_EPOCH };
                 let message = answer.clone().into_message("c".into());
                 assert_eq!(message.may_call, answer.verdict() == Verdict::Clear);
+                for call_id in ["", "a \"call\""] {
+                    let mut json = Vec::new();
+                    JsonWriter::new(answer.revision, answer.checked_at, call_id).write(&answer, &mut json);
+                    let expected = serde_json::to_string(&CheckAnswer::of(&message).with_call_id(call_id));
+                    assert_eq!(String::from_utf8(json).ok(), expected.ok());
+                }
                 assert_eq!(answer.into_prepared("c").into_message(), Ok(message));
             }
         }

@@ -14,6 +14,7 @@ pub struct SharedJudgement {
     judgement: Judgement,
     told: OnceLock<v1::PackedAnswer>,
     encoded: OnceLock<Vec<u8>>,
+    json: OnceLock<String>,
 }
 
 // === impl SharedJudgement ===
@@ -38,10 +39,15 @@ impl SharedJudgement {
     pub fn encoded(&self) -> &[u8] {
         self.encoded.get_or_init(|| answer::shared(self).encode_to_vec())
     }
+
+    /// The same as JSON.
+    pub(crate) fn json(&self) -> &str {
+        self.json.get_or_init(|| answer::JsonWriter::shared(self))
+    }
 }
 
 impl From<Judgement> for SharedJudgement {
     fn from(judgement: Judgement) -> SharedJudgement {
-        SharedJudgement { judgement, told: OnceLock::new(), encoded: OnceLock::new() }
+        SharedJudgement { judgement, told: OnceLock::new(), encoded: OnceLock::new(), json: OnceLock::new() }
     }
 }

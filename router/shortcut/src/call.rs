@@ -14,6 +14,8 @@ use crate::framing::{self, BadMessage, PREFIX, parse_timeout};
 pub struct Call {
     /// Its stream.
     pub stream: u32,
+    /// Its method.
+    pub method: Method,
     /// What its headers say.
     pub metadata: CallMetadata,
     /// Its message.
@@ -25,6 +27,8 @@ pub struct Call {
 pub enum Method {
     /// `Check`.
     Check,
+    /// `Gate`.
+    Gate,
     /// `PackedCheck`.
     Packed,
 }
@@ -34,6 +38,8 @@ pub enum Method {
 pub enum Request {
     /// About one number.
     Check(v1::CheckRequest),
+    /// Whether a call to one number may pass.
+    Gate(v1::CheckRequest),
     /// About many.
     Packed(v1::PackedCheckRequest),
 }
@@ -84,19 +90,27 @@ pub struct EncodedReply {
 // === impl Method ===
 
 impl Method {
-    fn at(path: &[u8]) -> Option<Method> {
-        match path {
-            b"/dnc.v1.CheckService/Check" => Some(Method::Check),
-            b"/dnc.v1.CheckService/PackedCheck" => Some(Method::Packed),
-            _ => None,
+    /// All methods, in the order of their discriminants.
+    pub const ALL: [Method; 3] = [Method::Check, Method::Gate, Method::Packed];
+
+    /// The gRPC path.
+    pub const fn path(self) -> &'static str {
+        match self {
+            Method::Check => "/dnc.v1.CheckService/Check",
+            Method::Gate => "/dnc.v1.GateService/Gate",
+            Method::Packed => "/dnc.v1.CheckService/PackedCheck",
         }
+    }
+
+    fn at(path: &[u8]) -> Option<Method> {
+        Method::ALL.into_iter().find(|method| method.path().as_bytes() == path)
     }
 
     /// The longest message that is read, in bytes: longer than any that makes sense, and shorter than what callers may send on a
     /// stream before they are told to go on.
     pub const fn max_message(self) -> usize {
         match self {
-            Method::Check => 16 << 10,
+            Method::Check | Method::Gate => 16 << 10,
             // No router takes more than 100,000 numbers, of nine bytes at most.
             Method::Packed => 1_000_000,
         }
@@ -107,6 +121,7 @@ impl Method {
         let message = framing::first(body, self.max_message())?;
         let read = match self {
             Method::Check => v1::CheckRequest::decode(message).map(Request::Check),
+            Method::Gate => v1::CheckRequest::decode(message).map(Request::Gate),
             Method::Packed => PackedRequest::decode(message).map(|PackedRequest(request)| Request::Packed(request)),
         };
         read.map_err(|_| BadMessage::Malformed)
@@ -143,16 +158,11 @@ impl Opening {
 // === impl EncodedReply ===
 
 impl EncodedReply {
-    /// Says this to the request of this id.
-    pub fn new(request_id: String, message: &impl Message) -> EncodedReply {
+    /// A message with its gRPC length prefix.
+    pub fn body(message: &impl Message) -> Vec<u8> {
         let mut body = Vec::with_capacity(PREFIX + message.encoded_len());
         framing::put(&mut body, |body| message.encode_raw(body));
-        EncodedReply { request_id, body }
-    }
-
-    /// The message, for whoever reads it without a wire.
-    pub fn message<M: Message + Default>(&self) -> M {
-        M::decode(&self.body[PREFIX..]).expect("as it was written")
+        body
     }
 }
 
@@ -205,7 +215,7 @@ mod tests {
         let one = v1::CheckRequest { phone_number: "+12015550100".into(), ..v1::CheckRequest::default() };
         let many = v1::PackedCheckRequest { numbers: vec![12_015_550_100; 3], ..v1::PackedCheckRequest::default() };
         // Requests and answers are written in the same way.
-        let bodies = [EncodedReply::new(String::new(), &one).body, EncodedReply::new(String::new(), &many).body];
+        let bodies = [EncodedReply::body(&one), EncodedReply::body(&many)];
         let asked = [(Method::Check, Request::Check(one)), (Method::Packed, Request::Packed(many))];
         for ((method, request), body) in asked.into_iter().zip(bodies) {
             assert_eq!(method.read(&[&body[..], b"more"].concat()), Ok(request));

@@ -85,7 +85,7 @@ impl Ours {
                 is_last.then(|| method.read(before))
             }
         };
-        let call = request.map(|request| Call { stream, metadata: std::mem::take(metadata), request });
+        let call = request.map(|request| Call { stream, method, metadata: std::mem::take(metadata), request });
         self.arriving.take_if(|_| is_last);
         call
     }

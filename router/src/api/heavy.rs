@@ -5,17 +5,11 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use dnc_meta_client::{heavy_step, heavy_steps};
-use dnc_proto::endpoint::{self, Weight};
 use hyper::Response;
 use hyper::body::{Body, Frame, SizeHint};
 
 /// The body of an answer: it is encoded only when it is sent.
 pub struct HeavyBody<B>(B);
-
-/// Whether a request is one of them.
-pub fn is_heavy(method: &str, path: &str) -> bool {
-    endpoint::find(method, path).is_some_and(|endpoint| endpoint.weight == Weight::Heavy)
-}
 
 /// Has such a request answered.
 pub async fn answer<B, E>(work: impl Future<Output = Result<Response<B>, E>>) -> Result<Response<HeavyBody<B>>, E> {

@@ -1,5 +1,6 @@
-//! What both APIs stand on.
+//! The services behind both APIs.
 
+use std::ops::Deref;
 use std::sync::Arc;
 
 use dnc_admin::backup::Backups;
@@ -21,21 +22,23 @@ use dnc_lists::sync::Syncs;
 use dnc_optouts::exempt::Exemptions;
 use dnc_optouts::rules::Rules;
 use dnc_optouts::suppress::Suppressions;
+use dnc_pipeline::jwt::Tokens;
+use dnc_pipeline::{AuthSettings, Limits, Outputs, Pipeline};
 use tokio_util::sync::CancellationToken;
 
-use super::checks::Checks;
-use crate::admission::Admission;
-use crate::authentication::Authentication;
-use crate::authentication::jwt::Tokens;
 use crate::options::Options;
 
-/// The rooms that answer requests. Clones share them.
+/// A shared handle to the [`Services`]. It is cloned several times for each request, so it must stay a single pointer.
 #[derive(Clone)]
-pub struct State {
+pub struct State(Arc<Services>);
+
+/// The services that handle requests.
+#[derive(Clone)]
+pub struct Services {
     /// The cluster below.
     pub cluster: SharedCluster,
-    /// Checks.
-    pub checks: Checks,
+    /// Authentication, admission and checks.
+    pub pipeline: Pipeline,
     /// Opt-outs.
     pub suppressions: Suppressions,
     /// Exemptions.
@@ -68,10 +71,6 @@ pub struct State {
     pub rollouts: Rollouts,
     /// Counts for the reports.
     pub counting: CheckCounters,
-    /// Who calls.
-    pub authentication: Authentication,
-    /// What is taken in at once.
-    pub admission: Admission,
     /// Syncs.
     pub syncs: Syncs,
     /// Limits.
@@ -91,29 +90,25 @@ impl State {
         let (secrets, ended) = (Secrets::default(), stop.clone());
         let syncs = Syncs::new(cluster.clone(), imports.clone(), Arc::clone(&lists), secrets.clone(), ended);
         let audit = Audit::new(cluster.clone(), &options.audit, stop.clone());
-        let checks = Checks::new(cluster.clone(), options.deadline());
+        let violations = Violations::new(cluster.clone());
         let events = Events::new(cluster.clone(), &options.events, stop.clone());
         let reports = Reports::new(cluster.clone(), counting.clone(), options.write_deadline());
         let suppressions = Suppressions::new(cluster.clone(), options.write_deadline()).counted_by(counting.clone());
         let exemptions = Exemptions::new(cluster.clone(), options.write_deadline()).beside(&suppressions);
-        Self {
-            checks: checks
-                .counted_by(counting.clone())
-                .recorded_by(audit.recorder().clone())
-                .told_to(events.taps().clone()),
+        let outputs = outputs(&audit, &events, &violations, &counting);
+        Self(Arc::new(Services {
+            pipeline: pipeline(&cluster, &options, None, None, outputs),
             audit,
             webhooks: Webhooks::new(events.clone(), suppressions.clone()),
             events,
-            violations: Violations::new(cluster.clone()),
+            violations,
             rollouts: Rollouts::new(cluster.clone(), reports.clone()),
             reports,
-            admission: Admission::new(&options, cluster.clone()),
             suppressions,
             registries: Registries::new(cluster.clone(), secrets),
             tenants: Tenants::new(cluster.clone()),
             keys: ApiKeys::new(cluster.clone()),
             rules: Rules::new(cluster.clone()),
-            authentication: Authentication::new(&options, None, None, cluster.clone()),
             operators: Operators::new(cluster.clone()),
             backups: Backups::new(cluster.clone(), lists, options.backup.clone(), stop.clone()),
             counting,
@@ -123,31 +118,65 @@ impl State {
             cluster,
             options,
             stop,
-        }
+        }))
     }
 
-    /// The same rooms, with what seals and opens keys of providers and secrets of webhooks.
-    pub fn with_secrets(self, secrets: Secrets) -> Self {
-        let registries = Registries::new(self.cluster.clone(), secrets.clone());
-        let syncs = self.syncs.clone().with_secrets(secrets.clone());
-        Self { registries, syncs, webhooks: self.webhooks.clone().with_secrets(secrets), ..self }
+    /// Adds the key that encrypts provider keys and webhook secrets.
+    pub fn with_secrets(mut self, secrets: Secrets) -> Self {
+        let services = Arc::make_mut(&mut self.0);
+        services.registries = Registries::new(services.cluster.clone(), secrets.clone());
+        services.syncs = services.syncs.clone().with_secrets(secrets.clone());
+        services.webhooks = services.webhooks.clone().with_secrets(secrets);
+        self
     }
 
-    /// The same rooms, with the archive of the audit log if the settings name one.
-    pub fn with_archive(self) -> Result<Self, dnc_audit::Error> {
-        Ok(Self { audit: self.audit.with_archive(&self.options.audit, &self.options.sync)?, ..self })
+    /// Adds the audit archive, if the settings name one.
+    pub fn with_archive(mut self) -> Result<Self, dnc_audit::Error> {
+        let audit = self.audit.clone().with_archive(&self.options.audit, &self.options.sync)?;
+        Arc::make_mut(&mut self.0).audit = audit;
+        Ok(self)
     }
 
-    /// The same rooms, for whoever has this key or one of these tokens, too.
-    pub fn open_to(self, key: Option<ApiKey>, tokens: Option<Tokens>) -> Self {
-        let authentication = Authentication::new(&self.options, key, tokens, self.cluster.clone());
-        Self { authentication, ..self }
+    /// Also accepts this admin key and these tokens.
+    pub fn open_to(mut self, key: Option<ApiKey>, tokens: Option<Tokens>) -> Self {
+        let outputs = outputs(&self.audit, &self.events, &self.violations, &self.counting);
+        let pipeline = pipeline(&self.cluster, &self.options, key, tokens, outputs);
+        Arc::make_mut(&mut self.0).pipeline = pipeline;
+        self
     }
 
-    /// The same rooms, of a router that listens there.
-    pub fn on_router(self, address: &str) -> Self {
-        Self { syncs: self.syncs.clone().on_router(address), ..self }
+    /// Sets the address under which this router claims syncs.
+    pub fn on_router(mut self, address: &str) -> Self {
+        let syncs = self.syncs.clone().on_router(address);
+        Arc::make_mut(&mut self.0).syncs = syncs;
+        self
     }
+}
+
+impl Deref for State {
+    type Target = Services;
+
+    fn deref(&self) -> &Services {
+        &self.0
+    }
+}
+
+fn outputs(audit: &Audit, events: &Events, violations: &Violations, counters: &CheckCounters) -> Outputs {
+    let (audit, taps) = (audit.clone(), events.taps().clone());
+    Outputs { audit, taps, violations: violations.clone(), counters: counters.clone() }
+}
+
+fn pipeline(
+    cluster: &SharedCluster,
+    options: &Options,
+    admin_key: Option<ApiKey>,
+    tokens: Option<Tokens>,
+    outputs: Outputs,
+) -> Pipeline {
+    let &Options { max_in_flight, max_connections, max_bulk_grpc, max_bulk_rest, authentication: mode, .. } = options;
+    let limits = Limits { deadline: options.deadline(), max_in_flight, max_connections, max_bulk_grpc, max_bulk_rest };
+    let auth = AuthSettings { mode, admin_key, tokens, tenant_limits: options.tenant_limits.clone() };
+    Pipeline::new(cluster.clone(), limits, auth, Vec::new(), outputs)
 }
 
 #[cfg(test)]

@@ -16,7 +16,7 @@ use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::state::State;
-use crate::authentication::Session;
+use dnc_pipeline::Session;
 
 /// Who takes no message for so long is sent away.
 pub const SLOW: Duration = Duration::from_secs(10);

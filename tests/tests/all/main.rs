@@ -11,6 +11,7 @@ mod coverage;
 mod crates;
 mod erase;
 mod events;
+mod every_api;
 mod guarded;
 mod joining;
 mod kill;

@@ -16,7 +16,7 @@ use dnc_core::ids::{RequestId, ShardId, VersionId};
 use dnc_core::query::{ShardAnswer, ShardQuery};
 use dnc_core::record::Table;
 use dnc_core::registry::{Content, Registry};
-use dnc_meta_client::Known;
+use dnc_meta_client::CatalogSnapshot;
 use jiff::Timestamp;
 use tokio::time::Instant;
 use uuid::Uuid;
@@ -86,7 +86,7 @@ pub async fn run(cluster: &SharedCluster, store: &Store, name: &str, progress: &
 }
 
 /// The catalog with everything that was acknowledged before: a read goes through the meta group's log as a change does.
-async fn fixed(cluster: &SharedCluster) -> Result<Arc<Known>, Error> {
+async fn fixed(cluster: &SharedCluster) -> Result<Arc<CatalogSnapshot>, Error> {
     if !can_answer(&cluster.known().catalog) {
         return Err(Error::NotReady);
     }

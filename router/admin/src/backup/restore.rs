@@ -18,7 +18,7 @@ use dnc_core::record::Table;
 use dnc_core::registry::Registry;
 use dnc_lists::import::ImportOptions;
 use dnc_lists::import::ready::{self, Expected};
-use dnc_meta_client::Known;
+use dnc_meta_client::CatalogSnapshot;
 use futures::{StreamExt, TryStreamExt};
 use tokio::time::Instant;
 
@@ -43,7 +43,7 @@ pub async fn run(
     name: &str,
     confirm: bool,
     progress: &Progress,
-) -> Result<(Manifest, Arc<Known>), Error> {
+) -> Result<(Manifest, Arc<CatalogSnapshot>), Error> {
     let manifest = verify::manifest(store, name).await?;
     let backup = manifest.id().ok_or(Error::Unexpected)?;
     store.check_key(&manifest)?;
@@ -85,7 +85,7 @@ pub async fn run(
 }
 
 /// Says that opt-outs are there that came after the backup; the catalog in which that is so.
-pub async fn confirm(cluster: &SharedCluster) -> Result<Arc<Known>, Error> {
+pub async fn confirm(cluster: &SharedCluster) -> Result<Arc<CatalogSnapshot>, Error> {
     let (_, known) = decide::decide(cluster, &Change::ConfirmRestore, decide::deadline()).await?;
     Ok(known)
 }

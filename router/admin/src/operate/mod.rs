@@ -32,7 +32,7 @@ use dnc_core::failure::{Failure, Invalid, Kind};
 use dnc_core::ids::{NodeId, ShardId};
 use dnc_core::moving::{self, plan::Impossible};
 use dnc_core::number::PhoneNumber;
-use dnc_meta_client::Known;
+use dnc_meta_client::CatalogSnapshot;
 use dnc_proto::v1;
 use dnc_proto::v1::explain_request::What;
 use tokio::time::Instant;
@@ -98,7 +98,7 @@ pub enum Error {
 
 /// What the nodes said, and the catalog that they were asked by.
 struct NodeReports {
-    known: Arc<Known>,
+    known: Arc<CatalogSnapshot>,
     nodes: Vec<NodeReplicas>,
 }
 

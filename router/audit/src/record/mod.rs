@@ -12,7 +12,7 @@ use std::sync::Arc;
 use dnc_cluster::SharedCluster;
 use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
-use dnc_core::verdict::Asker;
+use dnc_core::verdict::CallScope;
 use dnc_planted::Bug;
 use dnc_proof::entry::Kind;
 use dnc_proof::records::Records;
@@ -41,7 +41,7 @@ struct Inner {
 
 /// Who has asked about a number.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Asked<'a> {
+pub struct AuditIds<'a> {
     /// Their key.
     pub key: &'a str,
     /// Their id of the call.
@@ -52,11 +52,11 @@ pub struct Asked<'a> {
 
 /// Numbers that were judged together.
 #[derive(Clone, Copy)]
-pub struct Checked<'a> {
+pub struct CheckRecord<'a> {
     /// For which tenant, brand and campaign.
-    pub asker: &'a Asker,
+    pub asker: &'a CallScope,
     /// One for all numbers, or one for each.
-    pub asked: &'a [Asked<'a>],
+    pub asked: &'a [AuditIds<'a>],
     /// The API that was called.
     pub api: &'static str,
     /// The numbers.
@@ -88,7 +88,7 @@ impl Recorder {
     }
 
     /// Records checks. It waits for nothing; without room they are dropped, and counted for a gap.
-    pub fn checks(&self, checked: &Checked<'_>) -> Receipt {
+    pub fn checks(&self, checked: &CheckRecord<'_>) -> Receipt {
         self.take(|queue| queue.checks(checked))
     }
 

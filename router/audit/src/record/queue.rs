@@ -15,7 +15,7 @@ use dnc_read::judgement::SharedJudgement;
 use foldhash::HashMap;
 
 use super::batch::{Batch, Dropped, Part};
-use super::{Asked, Checked};
+use super::{AuditIds, CheckRecord};
 use crate::{telemetry, words};
 
 /// A batch is full at so many bytes in memory. It has fewer when it is sent, and a command may have twice as many.
@@ -75,7 +75,7 @@ impl Queue {
     }
 
     /// Adds checks, if there is room.
-    pub fn checks(&mut self, checked: &Checked<'_>) -> bool {
+    pub fn checks(&mut self, checked: &CheckRecord<'_>) -> bool {
         if !self.has_room(checked.numbers.len()) {
             return false;
         }
@@ -134,7 +134,7 @@ impl Queue {
 
 impl Filling {
     /// Adds checks from this one on, until it is full. The first that is left.
-    fn checks(&mut self, checked: &Checked<'_>, first: usize) -> usize {
+    fn checks(&mut self, checked: &CheckRecord<'_>, first: usize) -> usize {
         let checks = self.checks.entry(checked.asker.tenant).or_default();
         let (distinct, before) = (checked.judgements.distinct(), checks.records.len());
         let (mut outcomes, mut next, mut bytes) = (vec![NEW; distinct.len()], first, self.bytes);
@@ -197,7 +197,7 @@ impl Checks {
         })
     }
 
-    fn context(&mut self, checked: &Checked<'_>, asked: &Asked<'_>, bytes: &mut usize) -> u32 {
+    fn context(&mut self, checked: &CheckRecord<'_>, asked: &AuditIds<'_>, bytes: &mut usize) -> u32 {
         let [brand, campaign] =
             [&checked.asker.brand, &checked.asker.campaign].map(|said| said.as_deref().unwrap_or(""));
         self.fields.clear();

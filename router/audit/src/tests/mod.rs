@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use dnc_clock::now_ms;
 use dnc_cluster::testing::{Fake, clear, number};
 use dnc_core::tenant::DEFAULT_TENANT_ID;
-use dnc_core::verdict::{Asker, Judgement};
+use dnc_core::verdict::{CallScope, Judgement};
 use dnc_proof::note::PublicKey;
 use dnc_proof::proof::Proof;
 use dnc_proto::v1;
@@ -47,9 +47,9 @@ fn router(fake: &Fake, folder: &Path, take_over: &str) -> Audit {
 /// Has a router replicate the records of checks that were answered alike.
 async fn check_at(audit: &Audit, tenant: TenantId, at_ms: u64, numbers: &[&str], judgement: Judgement) {
     let numbers: Vec<_> = numbers.iter().map(|text| number(text)).collect();
-    let receipt = audit.recorder().checks(&Checked {
-        asker: &Asker::tenant(tenant),
-        asked: &[Asked { key: "dialer", call_id: "call-1", checked_by: "agent" }],
+    let receipt = audit.recorder().checks(&CheckRecord {
+        asker: &CallScope::tenant(tenant),
+        asked: &[AuditIds { key: "dialer", call_id: "call-1", checked_by: "agent" }],
         api: "grpc",
         numbers: &numbers,
         judgements: &Judgements::all(judgement, numbers.len()),

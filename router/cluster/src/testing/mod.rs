@@ -20,10 +20,10 @@ use dnc_core::feed::{FeedEntry, Topic};
 use dnc_core::ids::{NodeId, RegistryId, ShardId, VersionId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::query::{ShardAnswer, ShardQuery};
-use dnc_core::verdict::Asker;
-use dnc_meta_client::{CatalogCache, Known, ProposeError, VoterChange};
+use dnc_core::verdict::CallScope;
+use dnc_meta_client::{CatalogCache, CatalogSnapshot, ProposeError, VoterChange};
 use dnc_proto::internal::{ShardVersion, VotersResponse};
-use dnc_read::route::{Checked, Judgements};
+use dnc_read::route::{CheckResults, Judgements};
 pub use dnc_read::samples::{clear, listed, number};
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -77,14 +77,20 @@ impl Fake {
     }
 
     /// The catalog as it is now.
-    pub fn known(&self) -> Arc<Known> {
+    pub fn known(&self) -> Arc<CatalogSnapshot> {
         self.cache.get()
     }
 }
 
 #[tonic::async_trait]
 impl Cluster for Fake {
-    async fn check(&self, numbers: &[PhoneNumber], _asker: &Asker, _request_id: &str, deadline: Instant) -> Checked {
+    async fn check(
+        &self,
+        numbers: &[PhoneNumber],
+        _asker: &CallScope,
+        _request_id: &str,
+        deadline: Instant,
+    ) -> CheckResults {
         let view = Arc::clone(&self.cache.get().view);
         let mut state = self.state.lock();
         state.seen.asked.push(numbers.to_vec());
@@ -94,7 +100,7 @@ impl Cluster for Fake {
         } else {
             numbers.iter().map(|number| state.responses.judgement(*number)).collect()
         };
-        Checked { view, judgements }
+        CheckResults { view, judgements }
     }
 
     async fn write(

@@ -13,7 +13,7 @@ use dnc_core::registry::{
     MAX_LIST_AGE_DAYS, Registry, RegistryKind, SealedKey, Settings, check_name, end_where_covered,
 };
 use dnc_keyring::secrets::SecretError;
-use dnc_meta_client::Known;
+use dnc_meta_client::CatalogSnapshot;
 use dnc_proto::v1;
 use futures::{StreamExt, TryStreamExt};
 use tokio::time::Instant;
@@ -125,7 +125,7 @@ impl Registries {
     }
 
     /// How many suppressions a registry holds in all shards.
-    async fn live(&self, registry: RegistryId, known: &Arc<Known>, deadline: Instant) -> Result<u64, Error> {
+    async fn live(&self, registry: RegistryId, known: &Arc<CatalogSnapshot>, deadline: Instant) -> Result<u64, Error> {
         let shards = known.catalog.shard_map.shards();
         futures::stream::iter((0..shards).map(ShardId))
             .map(|shard| async move {

@@ -18,7 +18,7 @@ use dnc_core::catalog::{Catalog, Refusal};
 use dnc_core::failure::{Failure, Invalid, Kind};
 use dnc_core::ids::RegistryId;
 use dnc_core::registry::Registry;
-use dnc_meta_client::Known;
+use dnc_meta_client::CatalogSnapshot;
 
 use dnc_keyring::secrets::{SecretError, Secrets};
 
@@ -33,7 +33,7 @@ pub struct Registries {
 #[derive(Clone, Debug)]
 pub struct Found {
     /// The catalog.
-    pub known: Arc<Known>,
+    pub known: Arc<CatalogSnapshot>,
     id: RegistryId,
 }
 
@@ -106,7 +106,7 @@ impl Registries {
     }
 
     /// All registries, and the catalog they are in.
-    pub fn list(&self) -> Arc<Known> {
+    pub fn list(&self) -> Arc<CatalogSnapshot> {
         self.cluster.known()
     }
 

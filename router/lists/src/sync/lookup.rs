@@ -6,7 +6,7 @@
 use dnc_core::failure::Invalid;
 use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
-use dnc_core::verdict::{Asker, Cause, Verdict};
+use dnc_core::verdict::{CallScope, Cause, Verdict};
 use dnc_remote::{Location, SourceError, client};
 use futures::StreamExt;
 use reqwest::{Response, StatusCode, Url};
@@ -107,7 +107,7 @@ impl Syncs {
     /// What a registry's list says of a number in this cluster.
     async fn here(&self, tenant: TenantId, registry: &str, number: PhoneNumber) -> ListedHere {
         let deadline = Instant::now() + self.options.check;
-        let checked = self.cluster.check(&[number], &Asker::tenant(tenant), "", deadline).await;
+        let checked = self.cluster.check(&[number], &CallScope::tenant(tenant), "", deadline).await;
         let Some(judgement) = checked.judgements.get(0).map(|judged| judged.judgement()) else {
             return ListedHere::Unavailable;
         };

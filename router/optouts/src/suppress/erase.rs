@@ -5,7 +5,7 @@ use dnc_core::command::{ShardCommand, ShardReply};
 use dnc_core::erasure::{self, Erased};
 use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
-use dnc_core::verdict::{Asker, Cause, Judgement, Verdict};
+use dnc_core::verdict::{CallScope, Cause, Judgement, Verdict};
 use dnc_proto::v1;
 use tokio::time::Instant;
 
@@ -55,7 +55,7 @@ impl Suppressions {
         if !asked.dry_run {
             tracing::info!(number = self.name_in_logs(number), write = %request, "number erased");
         }
-        let checked = self.cluster.check(&[number], &Asker::tenant(tenant), "", deadline).await;
+        let checked = self.cluster.check(&[number], &CallScope::tenant(tenant), "", deadline).await;
         let judged = checked.judgements.get(0).map(|judged| judged.judgement().clone());
         Ok(shown(number, asked.dry_run, &erased, judged.as_ref(), known.catalog.audit.log.is_some()))
     }

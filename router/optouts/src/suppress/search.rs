@@ -5,7 +5,7 @@ use dnc_core::failure::MAX_ID_BYTES;
 use dnc_core::ids::{RegistryId, ShardId, TenantId};
 use dnc_core::query::{By, MAX_PAGE, Search};
 use dnc_core::suppression::MAX_TEXT;
-use dnc_meta_client::Known;
+use dnc_meta_client::CatalogSnapshot;
 
 use super::page::{PageRequest, shards_of};
 use super::target::live;
@@ -69,7 +69,7 @@ pub fn shards(by: &By, count: u32) -> Vec<ShardId> {
 }
 
 /// The name of a registry, of which entries can outlive what this router knows.
-pub fn name(known: &Known, id: RegistryId) -> String {
+pub fn name(known: &CatalogSnapshot, id: RegistryId) -> String {
     known.catalog.registries.get(&id).map_or_else(|| format!("registry {id}"), |registry| registry.name.clone())
 }
 

@@ -8,7 +8,7 @@ use dnc_core::ids::{RegistryId, RequestId, ShardId, TenantId};
 use dnc_core::log_key::LogKey;
 use dnc_core::number::PhoneNumber;
 use dnc_core::registry::Registry;
-use dnc_meta_client::Known;
+use dnc_meta_client::CatalogSnapshot;
 use tokio::time::Instant;
 use tracing::info;
 
@@ -30,14 +30,14 @@ pub fn named(registry: &str) -> &str {
 }
 
 /// A live registry as this tenant sees it: another tenant's does not exist for it.
-pub fn live<'a>(known: &'a Known, tenant: TenantId, name: &str) -> Result<&'a Registry, Error> {
+pub fn live<'a>(known: &'a CatalogSnapshot, tenant: TenantId, name: &str) -> Result<&'a Registry, Error> {
     let found = known.catalog.registry_named(name).filter(|found| found.owner.is_none_or(|owner| owner == tenant));
     let found = found.ok_or(Error::UnknownRegistry)?;
     if found.kind.is_live() { Ok(found) } else { Err(Error::BulkRegistry(found.kind)) }
 }
 
 /// The same, if it takes entries.
-pub fn open<'a>(known: &'a Known, tenant: TenantId, name: &str) -> Result<&'a Registry, Error> {
+pub fn open<'a>(known: &'a CatalogSnapshot, tenant: TenantId, name: &str) -> Result<&'a Registry, Error> {
     let found = live(known, tenant, name)?;
     if found.retired {
         return Err(Error::Closed("retired"));
@@ -49,7 +49,7 @@ pub fn open<'a>(known: &'a Known, tenant: TenantId, name: &str) -> Result<&'a Re
 }
 
 /// The shard of a number.
-pub fn shard(known: &Known, number: PhoneNumber) -> ShardId {
+pub fn shard(known: &CatalogSnapshot, number: PhoneNumber) -> ShardId {
     ShardId(number.block().shard(known.catalog.shard_map.shards()))
 }
 
@@ -57,7 +57,7 @@ pub fn shard(known: &Known, number: PhoneNumber) -> ShardId {
 
 impl Suppressions {
     /// A catalog with these registries, if there is one: another router may have made them a moment ago.
-    pub(super) async fn catalog(&self, names: &[&str]) -> Result<Arc<Known>, Error> {
+    pub(super) async fn catalog(&self, names: &[&str]) -> Result<Arc<CatalogSnapshot>, Error> {
         let all_there =
             |c: &dnc_core::catalog::Catalog| can_answer(c) && names.iter().all(|name| c.registry_named(name).is_some());
         let known = match self.cluster.wait_for(REGISTRY_WAIT, all_there).await {

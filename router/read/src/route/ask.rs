@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use dnc_core::catalog::Catalog;
 use dnc_core::ids::NodeId;
-use dnc_meta_client::{Known, trace};
+use dnc_meta_client::{CatalogSnapshot, trace};
 use dnc_planted::Bug;
 use dnc_proto::internal as wire;
 use dnc_proto::status::never_left;
@@ -46,7 +46,7 @@ const MAX_PAUSE: Duration = Duration::from_millis(100);
 
 /// The newest catalog revision that any of the asked nodes named.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Named {
+pub struct NewestRevision {
     /// The revision.
     pub revision: u64,
     /// Who named it.
@@ -76,12 +76,12 @@ struct Outstanding {
     lately: u8,
 }
 
-// === impl Named ===
+// === impl NewestRevision ===
 
-impl Named {
+impl NewestRevision {
     fn note(&mut self, revision: u64, node: NodeId) {
         if revision > self.revision {
-            *self = Named { revision, by: Some(node) };
+            *self = NewestRevision { revision, by: Some(node) };
         }
     }
 }
@@ -94,12 +94,12 @@ impl ShardClient {
     pub(super) async fn ask(
         &self,
         reads: &mut [ShardRead<'_>],
-        known: &Known,
+        known: &CatalogSnapshot,
         bulk: bool,
         request_id: &str,
         deadline: Instant,
-    ) -> Named {
-        let (mut named, traceparent) = (Named::default(), trace::current());
+    ) -> NewestRevision {
+        let (mut named, traceparent) = (NewestRevision::default(), trace::current());
         let mut asked = vec![Outstanding::default(); reads.len()];
         let mut calls = FuturesUnordered::new();
         let mut wave = self.first_wave(reads);
@@ -211,8 +211,8 @@ impl ShardClient {
         &self,
         reply: Reply,
         reads: &mut [ShardRead<'_>],
-        known: &Known,
-        named: &mut Named,
+        known: &CatalogSnapshot,
+        named: &mut NewestRevision,
         request_id: &str,
     ) -> Vec<usize> {
         let node = reply.node;

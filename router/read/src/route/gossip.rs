@@ -6,7 +6,7 @@ use dnc_core::catalog::Catalog;
 use dnc_core::ids::NodeId;
 use dnc_core::{codec, release};
 use dnc_meta_client::discovery::{self, ClusterId, DiscoveryReply};
-use dnc_meta_client::{CatalogCache, Known, MetaClient, NotTaken};
+use dnc_meta_client::{CatalogCache, CatalogSnapshot, MetaClient, NotTaken};
 use dnc_proto::internal as wire;
 use dnc_tls::Tls;
 use futures::StreamExt;
@@ -57,7 +57,7 @@ impl ShardClient {
     }
 
     /// Asks one node for a newer catalog.
-    async fn pull(&self, node: NodeId, known: &Known) {
+    async fn pull(&self, node: NodeId, known: &CatalogSnapshot) {
         let Ok(mut client) = self.inner.nodes.client(&known.catalog, node) else {
             return;
         };
@@ -69,7 +69,7 @@ impl ShardClient {
     }
 
     /// Gives a node that is behind this router's catalog, without waiting for it; unless it is being given one.
-    pub fn offer_soon(&self, node: NodeId, known: &Known) {
+    pub fn offer_soon(&self, node: NodeId, known: &CatalogSnapshot) {
         let Ok(mut client) = self.inner.nodes.client(&known.catalog, node) else {
             return;
         };
@@ -89,7 +89,7 @@ impl ShardClient {
     }
 
     /// The catalog, encoded once for each revision.
-    fn encoded(&self, known: &Known) -> Vec<u8> {
+    fn encoded(&self, known: &CatalogSnapshot) -> Vec<u8> {
         let mut encoded = self.inner.encoded.lock();
         let revision = known.catalog.revision;
         if encoded.0 == revision {

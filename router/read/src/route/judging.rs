@@ -11,10 +11,10 @@ use std::sync::Arc;
 use dnc_core::bits::{CHUNK, ones};
 use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
-use dnc_core::verdict::{Asker, Judgement, Now, judge};
+use dnc_core::verdict::{CallScope, Cause, Judgement, Now, Verdict, judge};
 
 pub use self::cache::JudgementCache;
-use self::cache::{CacheKey, Kept, NOBODY, Open};
+use self::cache::{CacheEntries, CacheKey, CacheReader, NO_ENTRY};
 use super::listed::Held;
 use super::shard_read::{Found, ShardRead};
 use crate::judgement::SharedJudgement;
@@ -31,7 +31,7 @@ pub struct Judgements {
 }
 
 /// A number that the cache cannot judge, or cannot yet.
-struct Left {
+struct CacheMiss {
     /// Which of what was found, and its place there.
     found: usize,
     at: usize,
@@ -45,19 +45,19 @@ struct Left {
 #[derive(Default)]
 struct Judging {
     distinct: Vec<Arc<SharedJudgement>>,
-    /// Where each judgement of the cache is among them, or [`NOBODY`].
+    /// Where each judgement of the cache is among them, or [`NO_ENTRY`].
     places: Vec<u32>,
 }
 
 /// Judges each of so many numbers by what its shard's replicas found; without a settled answer it is unavailable.
 pub fn judge_all(
     numbers: usize,
-    asker: &Asker,
+    asker: &CallScope,
     cache: &JudgementCache,
     reads: &[ShardRead<'_>],
     now: Now,
 ) -> Judgements {
-    let (mut judging, mut of) = (Judging::default(), vec![NOBODY; numbers]);
+    let (mut judging, mut of) = (Judging::default(), vec![NO_ENTRY; numbers]);
     let found: Vec<(&ShardRead<'_>, Found<'_>)> = reads.iter().filter_map(|read| Some((read, read.found()?))).collect();
     for left in judging.look_up(&found, asker.tenant, cache, &mut of) {
         let found = &found[left.found].1;
@@ -73,9 +73,9 @@ pub fn judge_all(
             Err(made) => judging.place(made),
         };
     }
-    if of.contains(&NOBODY) {
+    if of.contains(&NO_ENTRY) {
         let unavailable = judging.place(Judgement::unavailable());
-        of.iter_mut().filter(|place| **place == NOBODY).for_each(|place| *place = unavailable);
+        of.iter_mut().filter(|place| **place == NO_ENTRY).for_each(|place| *place = unavailable);
     }
     Judgements { distinct: judging.distinct, of }
 }
@@ -118,6 +118,23 @@ impl Judgements {
     pub fn distinct(&self) -> &[Arc<SharedJudgement>] {
         &self.distinct
     }
+
+    /// Turns CLEAR into UNKNOWN at each position for which `objection` names a cause. The evidence stays, and no other verdict changes.
+    pub fn withhold(&mut self, mut objection: impl FnMut(usize) -> Option<Cause>) {
+        let mut replacements = foldhash::HashMap::default();
+        for (at, place) in self.of.iter_mut().enumerate() {
+            let clear = *place as usize;
+            if self.distinct[clear].verdict() == Verdict::Clear
+                && let Some(cause) = objection(at)
+            {
+                *place = *replacements.entry((clear, cause.as_str())).or_insert_with(|| {
+                    let verdict = Verdict::Unknown(cause);
+                    let unknown = Judgement { verdict, ..self.distinct[clear].judgement().clone() };
+                    append(&mut self.distinct, Arc::new(unknown.into()))
+                });
+            }
+        }
+    }
 }
 
 impl FromIterator<Judgement> for Judgements {
@@ -139,10 +156,10 @@ impl Judging {
         tenant: TenantId,
         cache: &JudgementCache,
         of: &mut [u32],
-    ) -> Vec<Left> {
+    ) -> Vec<CacheMiss> {
         let view = cache.view();
         let kept = cache.kept.read();
-        let mut open = Open::new(&kept, tenant);
+        let mut open = CacheReader::new(&kept, tenant);
         // The lists that a key can name, by their bits, and those that it cannot: whatever these list is judged for itself.
         let (mut named, mut others) = (Vec::new(), Vec::new());
         let mut left = Vec::new();
@@ -167,7 +184,7 @@ impl Judging {
                 // All places in the cache first: a loop of few steps, of which the processor takes many at once. The
                 // lists lead to the place without a search, in which it would guess wrong for every other number:
                 // packed bulks gained a sixth.
-                let mut places = [NOBODY; CHUNK];
+                let mut places = [NO_ENTRY; CHUNK];
                 for ((place, lists), (number, _)) in places.iter_mut().zip(&lists).zip(read.numbers_from(first)) {
                     *place = open.place(*lists, number.area());
                 }
@@ -175,11 +192,11 @@ impl Judging {
                     (first..).zip(places.iter().zip(&lists).zip(read.numbers_from(first)))
                 {
                     let alike = none_for_itself || !for_itself(at, number);
-                    if alike && *place != NOBODY {
+                    if alike && *place != NO_ENTRY {
                         of[position] = self.known(&kept, *place);
                     } else {
                         let key = alike.then_some(CacheKey { tenant, lists: *lists });
-                        left.push(Left { found: which, at, number, position, key });
+                        left.push(CacheMiss { found: which, at, number, position, key });
                     }
                 }
             }
@@ -189,18 +206,18 @@ impl Judging {
 
     /// The place in this check of a judgement that the cache has at this one.
     #[inline]
-    fn known(&mut self, kept: &Kept, at: u32) -> u32 {
+    fn known(&mut self, kept: &CacheEntries, at: u32) -> u32 {
         match self.places.get(at as usize) {
-            Some(place) if *place != NOBODY => *place,
+            Some(place) if *place != NO_ENTRY => *place,
             _ => self.bring(kept, at as usize),
         }
     }
 
     /// Its first number gives it one.
     #[cold]
-    fn bring(&mut self, kept: &Kept, at: usize) -> u32 {
+    fn bring(&mut self, kept: &CacheEntries, at: usize) -> u32 {
         if self.places.len() <= at {
-            self.places.resize(at + 1, NOBODY);
+            self.places.resize(at + 1, NO_ENTRY);
         }
         self.places[at] = append(&mut self.distinct, Arc::clone(&kept.judgements[at]));
         self.places[at]

@@ -21,10 +21,10 @@ use std::time::Duration;
 use arc_swap::ArcSwapOption;
 use dnc_core::ids::NodeId;
 use dnc_core::number::PhoneNumber;
-use dnc_core::verdict::{Asker, Now};
+use dnc_core::verdict::{CallScope, Now};
 use dnc_core::view::View;
 use dnc_meta_client::nodes::Dial;
-use dnc_meta_client::{CatalogCache, Known, MetaClient};
+use dnc_meta_client::{CatalogCache, CatalogSnapshot, MetaClient};
 use dnc_planted::Bug;
 use jiff::civil::Date;
 use parking_lot::Mutex;
@@ -77,7 +77,7 @@ struct Inner {
 
 /// Judged numbers.
 #[derive(Clone, Debug)]
-pub struct Checked {
+pub struct CheckResults {
     /// The view that judged all of them.
     pub view: Arc<View>,
     /// One for each number, in their order.
@@ -110,7 +110,7 @@ impl ShardClient {
     }
 
     /// The catalog as this router knows it.
-    pub fn known(&self) -> Arc<Known> {
+    pub fn known(&self) -> Arc<CatalogSnapshot> {
         self.inner.cache.get()
     }
 
@@ -136,7 +136,13 @@ impl ShardClient {
 
     /// Judges numbers for one asker, all by one view. Never fails: what cannot be known by the deadline is UNKNOWN. So is all when
     /// the cluster has gone on without this release: what lists a number may be something that it does not know.
-    pub async fn check(&self, numbers: &[PhoneNumber], asker: &Asker, request_id: &str, deadline: Instant) -> Checked {
+    pub async fn check(
+        &self,
+        numbers: &[PhoneNumber],
+        asker: &CallScope,
+        request_id: &str,
+        deadline: Instant,
+    ) -> CheckResults {
         loop {
             // One catalog judges what was asked by it.
             let known = self.known();
@@ -169,14 +175,14 @@ impl ShardClient {
         asked == answered
     }
 
-    fn judge_all(&self, numbers: usize, asker: &Asker, view: &Arc<View>, reads: &[ShardRead<'_>]) -> Checked {
+    fn judge_all(&self, numbers: usize, asker: &CallScope, view: &Arc<View>, reads: &[ShardRead<'_>]) -> CheckResults {
         let (now, reads) = match (self.inner.now)() {
             Some(now) => (now, reads),
             // No list's age is known.
             None => (clock::now(), &[][..]),
         };
         let cache = self.judgement_cache(view, now.today);
-        Checked { view: Arc::clone(view), judgements: judging::judge_all(numbers, asker, &cache, reads, now) }
+        CheckResults { view: Arc::clone(view), judgements: judging::judge_all(numbers, asker, &cache, reads, now) }
     }
 
     /// The cache of a view and a day; a new one begins when either changes.

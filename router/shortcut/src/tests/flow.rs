@@ -80,7 +80,7 @@ impl Model {
                 ours.hear(stream, &[0; 5], true);
                 self.streams.ours.insert(stream, ours);
                 let own = v1::CheckResponse { correlation_id: "x".repeat(bytes), ..v1::CheckResponse::default() };
-                let told = EncodedReply::new("r".into(), &own);
+                let told = EncodedReply { request_id: "r".into(), body: EncodedReply::body(&own) };
                 self.expected.insert(stream, (told.body.len(), true));
                 self.outgoing.answer(Answer { stream, told: Ok(told), _permit: None }, &mut self.streams);
             }

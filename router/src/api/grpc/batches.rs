@@ -6,7 +6,6 @@ use dnc_optouts::suppress::{self, BulkAnswer, BulkItem, Outcome, Suppressions};
 use dnc_proto::v1;
 
 use crate::api::operations::{Call, Error, Result};
-use crate::caller::time_for;
 
 impl Call {
     pub async fn bulk_add_suppressions(
@@ -47,7 +46,7 @@ impl Call {
 
     /// Stops writing before the client's timeout, so that the client learns the outcome of each item.
     fn in_time(&self) -> Suppressions {
-        self.suppressions.within(time_for(self.timeout, self.options.write_deadline()))
+        self.suppressions.within(dnc_pipeline::budget(self.timeout, self.options.write_deadline()))
     }
 }
 

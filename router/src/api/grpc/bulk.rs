@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use dnc_core::failure::MAX_ID_BYTES;
 use dnc_core::number::NumberError;
+use dnc_pipeline::{BulkResult, CallDetails, Rejection, Ticket};
 use dnc_proto::v1;
 use dnc_read::answer::{self, Answer};
 use dnc_read::judgement::SharedJudgement;
 use foldhash::fast::FixedState;
 
 use super::check::too_long;
-use crate::api::checks::Judged;
 
 /// What results share, each part of it once.
 #[derive(Default)]
@@ -29,8 +29,16 @@ struct Table<T> {
     places: HashMap<T, u32, FixedState>,
 }
 
+/// `BulkCheck`.
+pub async fn check(ticket: &Ticket, request: v1::BulkCheckRequest) -> Result<v1::BulkCheckResponse, Rejection> {
+    let v1::BulkCheckRequest { items, call_id, checked_by, brand, campaign, shared_evidence } = request;
+    let context = ticket.context(CallDetails { call_id, checked_by, brand, campaign })?;
+    let result = context.check_bulk("items", items.iter().map(|item| item.phone_number.as_str())).await?;
+    Ok(response(items, result, shared_evidence))
+}
+
 /// Puts what was judged back to the items that asked for it.
-pub fn response(items: Vec<v1::BulkItem>, judged: Judged, is_shared: bool) -> v1::BulkCheckResponse {
+fn response(items: Vec<v1::BulkItem>, judged: BulkResult, is_shared: bool) -> v1::BulkCheckResponse {
     let shared = is_shared.then(|| Shared::of(&judged.items));
     let mut response = v1::BulkCheckResponse {
         results: Vec::with_capacity(items.len()),
@@ -182,7 +190,7 @@ mod tests {
             items.push(v1::BulkItem { phone_number: "x".repeat(99), correlation_id: format!("{at:0MAX_ID_BYTES$}") });
             answers.push(judged.map(|judged| Answer { number, judged, revision, checked_at }));
         }
-        response(items, Judged { revision, checked_at, items: answers }, is_shared)
+        response(items, BulkResult { revision, checked_at, items: answers }, is_shared)
     }
 
     #[test]

@@ -1,76 +1,64 @@
-//! `CheckService`, but for its streams.
+//! The unary gRPC checks. The general server and the shortcut both call the functions here.
 
 use dnc_core::failure::{Invalid, MAX_ID_BYTES};
 use dnc_core::number::PhoneNumber;
+use dnc_pipeline::{CallDetails, GateDecision, Rejection, RequestContext, Ticket};
 use dnc_proto::served::check_service_server::CheckService;
 use dnc_proto::{PackedRequest, PreparedResponse, v1};
+use dnc_read::answer;
 use tonic::{Request, Response, Status};
 
-use super::single::SingleCheck;
-use super::{bulk, named, packed, status, tenant};
-use crate::api::state::State;
-use crate::authentication::{self, Session};
-use crate::caller::{self, Caller};
-use crate::telemetry::{self, Api};
+use super::{admitted, bulk, packed, status};
 
-/// Checks over gRPC.
-pub struct Service(pub State);
+/// `CheckService`, except for its stream.
+pub struct Service;
 
 #[tonic::async_trait]
 impl CheckService for Service {
     async fn check(&self, request: Request<v1::CheckRequest>) -> Result<Response<PreparedResponse>, Status> {
-        let deadline = caller::deadline(request.metadata(), self.0.checks.deadline());
-        let request_id = caller::grpc_request_id(request.metadata());
-        let tenant = tenant(&self.0, request.metadata())?;
-        let session = request.extensions().get::<Session>().cloned();
-        let asked = SingleCheck::read(tenant, request_id, session.as_ref(), request.into_inner())
-            .map_err(|why| status(&why))?;
-        let answer = self.0.checks.one(&asked.caller, asked.number, deadline).await;
-        Ok(named(answer.into_prepared(&asked.correlation_id), &asked.caller.request_id))
+        let (ticket, request) = admitted(request);
+        respond(single(&ticket, request).await)
     }
 
     async fn bulk_check(
         &self,
         request: Request<v1::BulkCheckRequest>,
     ) -> Result<Response<v1::BulkCheckResponse>, Status> {
-        let deadline = caller::deadline(request.metadata(), self.0.checks.deadline());
-        let request_id = caller::grpc_request_id(request.metadata());
-        let tenant = tenant(&self.0, request.metadata())?;
-        let session = request.extensions().get::<Session>().cloned();
-        let request = request.into_inner();
-        within_limit(&self.0, "items", request.items.len())?;
-        let caller = caller::asker(tenant, request.brand, request.campaign)
-            .and_then(|asker| Caller::new(Api::Grpc, request_id, asker, request.call_id, request.checked_by))
-            .map_err(|why| status(&why))?
-            .of(session.as_ref());
-        telemetry::bulk(request.items.len());
-        authentication::spend_all(session.as_ref(), request.items.len());
-        let numbers = request.items.iter().map(|item| PhoneNumber::parse(&item.phone_number)).collect();
-        let judged = self.0.checks.many(&caller, &[], numbers, deadline, "bulk").await;
-        let response = bulk::response(request.items, judged, request.shared_evidence);
-        Ok(named(response, &caller.request_id))
+        let (ticket, request) = admitted(request);
+        respond(bulk::check(&ticket, request).await)
     }
 
     async fn packed_check(&self, request: Request<PackedRequest>) -> Result<Response<v1::PackedCheckResponse>, Status> {
-        let deadline = caller::deadline(request.metadata(), self.0.checks.deadline());
-        let request_id = caller::grpc_request_id(request.metadata());
-        let tenant = tenant(&self.0, request.metadata())?;
-        let session = request.extensions().get::<Session>().cloned();
-        let PackedRequest(request) = request.into_inner();
-        let judged = packed::judge(&self.0, tenant, request_id, session.as_ref(), request, deadline).await;
-        let (response, request_id) = judged?;
-        Ok(named(response, &request_id))
+        let (ticket, PackedRequest(request)) = admitted(request);
+        respond(packed::check(&ticket, request).await)
     }
 }
 
-/// Whether a bulk has as many numbers as it may have.
+/// `Check`.
+pub async fn single(ticket: &Ticket, request: v1::CheckRequest) -> Result<PreparedResponse, Rejection> {
+    let (context, number, correlation_id) = parse(ticket, request)?;
+    Ok(context.check(number).await?.into_prepared(&correlation_id))
+}
+
+/// `Gate`: the decision, and the correlation id for the response.
+pub async fn gate(ticket: &Ticket, request: v1::CheckRequest) -> Result<(GateDecision, String), Rejection> {
+    let (context, number, correlation_id) = parse(ticket, request)?;
+    Ok((context.gate(number).await?, correlation_id))
+}
+
+/// The context, the number and the correlation id.
+fn parse(ticket: &Ticket, request: v1::CheckRequest) -> Result<(RequestContext, PhoneNumber, String), Rejection> {
+    let v1::CheckRequest { phone_number, correlation_id, call_id, checked_by, brand, campaign } = request;
+    let context = ticket.context(CallDetails { call_id, checked_by, brand, campaign })?;
+    Invalid::limit("correlation_id", &correlation_id, MAX_ID_BYTES)?;
+    let number = PhoneNumber::parse(&phone_number)
+        .map_err(|error| Invalid::new("phone_number", answer::invalid_number(error).message))?;
+    Ok((context, number, correlation_id))
+}
+
 #[allow(clippy::result_large_err)] // tonic's own error type.
-pub(super) fn within_limit(state: &State, field: &'static str, count: usize) -> Result<(), Status> {
-    let max = state.options.max_bulk_grpc;
-    match count {
-        1.. if count <= max => Ok(()),
-        _ => Err(status(&Invalid::new(field, format!("a bulk has 1 to {max} numbers, this one {count}")))),
-    }
+fn respond<T>(result: Result<T, Rejection>) -> Result<Response<T>, Status> {
+    result.map(Response::new).map_err(|why| status(&why))
 }
 
 /// The error of an item whose correlation id is too long to be given back.
@@ -80,19 +68,18 @@ pub(in crate::api::grpc) fn too_long() -> v1::ItemError {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
     use std::time::Duration;
 
     use dnc_cluster::testing::{Fake, clear, listed, number};
-    use tokio_util::sync::CancellationToken;
+    use dnc_pipeline::Api;
     use tonic::Code;
 
     use super::*;
     use crate::options::Options;
+    use crate::testing::{request_with, ticket};
 
-    fn service(fake: &Fake) -> Service {
-        let options = Options { max_bulk_grpc: 5, ..Options::default() };
-        Service(State::new(fake.shared(), Arc::new(options), CancellationToken::new()))
+    fn admit<M>(fake: &Fake, message: M) -> Request<M> {
+        request_with(ticket(fake, Options { max_bulk_grpc: 5, ..Options::default() }, Api::Grpc, None), message)
     }
 
     fn ask(phone_number: &str) -> v1::CheckRequest {
@@ -121,10 +108,7 @@ mod tests {
     async fn a_listed_number_comes_back_with_reason_evidence_and_ids() {
         let fake = Fake::founded();
         fake.judge(number("2015550100"), listed("federal"));
-        let mut request = Request::new(ask("(201) 555-0100"));
-        request.metadata_mut().insert("x-request-id", "r-1".parse().expect("ascii"));
-        let response = service(&fake).check(request).await.expect("answers");
-        assert_eq!(response.metadata().get("x-request-id").expect("named"), "r-1");
+        let response = Service.check(admit(&fake, ask("(201) 555-0100"))).await.expect("answers");
         let response = response.into_inner().into_message().expect("whole");
         assert_eq!(response.phone_number, "+12015550100");
         assert_eq!(response.verdict(), v1::Verdict::Listed);
@@ -139,7 +123,7 @@ mod tests {
     #[tokio::test]
     async fn what_cannot_be_known_is_an_answer_and_not_an_error() {
         let fake = Fake::founded();
-        let response = service(&fake).check(Request::new(ask("2015550100"))).await.expect("answers");
+        let response = Service.check(admit(&fake, ask("2015550100"))).await.expect("answers");
         let response = response.into_inner().into_message().expect("whole");
         assert_eq!(response.verdict(), v1::Verdict::Unknown);
         assert_eq!(response.unknown_cause(), v1::UnknownCause::Unavailable);
@@ -148,7 +132,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_malformed_number_is_refused_and_not_repeated() {
-        let refused = service(&Fake::founded()).check(Request::new(ask("0123456"))).await.expect_err("no number");
+        let refused = Service.check(admit(&Fake::founded(), ask("0123456"))).await.expect_err("no number");
         assert_eq!(refused.code(), Code::InvalidArgument);
         assert!(!refused.message().contains("0123456"), "{refused}");
     }
@@ -161,7 +145,7 @@ mod tests {
             ("checked_by", v1::CheckRequest { checked_by: long.clone(), ..ask("2015550100") }),
             ("correlation_id", v1::CheckRequest { correlation_id: long.clone(), ..ask("2015550100") }),
         ] {
-            let refused = service(&Fake::founded()).check(Request::new(request)).await.expect_err("too long");
+            let refused = Service.check(admit(&Fake::founded(), request)).await.expect_err("too long");
             assert_eq!(refused.code(), Code::InvalidArgument);
             assert!(refused.message().starts_with(field), "{refused}");
         }
@@ -174,7 +158,7 @@ mod tests {
         fake.judge(number("2015550101"), clear("federal"));
         let mut request = items(&["2015550101", "x", "2015550100", "2015550100"]);
         request.items[0].correlation_id = "x".repeat(MAX_ID_BYTES + 1);
-        let response = service(&fake).bulk_check(Request::new(request)).await.expect("answers").into_inner();
+        let response = Service.bulk_check(admit(&fake, request)).await.expect("answers").into_inner();
         let shapes: Vec<_> = response
             .results
             .iter()
@@ -201,7 +185,7 @@ mod tests {
     #[tokio::test]
     async fn an_empty_bulk_and_one_too_large_are_refused_with_the_limit() {
         for request in [items(&[]), items(&["2015550100"; 6])] {
-            let refused = service(&Fake::founded()).bulk_check(Request::new(request)).await.expect_err("refused");
+            let refused = Service.bulk_check(admit(&Fake::founded(), request)).await.expect_err("refused");
             assert_eq!(refused.code(), Code::InvalidArgument);
             assert!(refused.message().contains("1 to 5"), "{refused}");
         }
@@ -210,11 +194,10 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn the_callers_own_timeout_shortens_the_deadline() {
         let fake = Fake::founded();
-        let mut request = Request::new(ask("2015550100"));
-        request.set_timeout(Duration::from_millis(100));
-        service(&fake).check(request).await.expect("answers");
+        let ticket = ticket(&fake, Options::default(), Api::Grpc, Some(Duration::from_millis(100)));
+        Service.check(request_with(ticket, ask("2015550100"))).await.expect("answers");
         assert_eq!(fake.last_time(), Some(Duration::from_millis(90)));
-        service(&fake).check(Request::new(ask("2015550100"))).await.expect("answers");
+        Service.check(admit(&fake, ask("2015550100"))).await.expect("answers");
         assert_eq!(fake.last_time(), Some(Duration::from_secs(1)));
     }
 }

@@ -11,25 +11,25 @@ mod direct;
 mod gate;
 mod packed;
 mod services;
-mod single;
 mod stream;
 mod transfers;
 
 use dnc_proto::{REQUEST_ID_KEY, TENANT_KEY};
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use dnc_core::failure::Failure;
 use dnc_core::ids::TenantId;
 use dnc_core::privacy::{log_key, masked};
-use dnc_core::privacy::{log_key, masked};
 use dnc_meta_client::trace::{Parent, TRACEPARENT};
+use dnc_pipeline::{Api, AuthError, Peer, Rejection, RequestHead, Ticket, bearer};
+use dnc_proto::endpoint::{self, Weight};
 use dnc_proto::served::check_service_server::{self, CheckServiceServer};
 use dnc_proto::v1;
-use futures::future::{BoxFuture, ready};
-use futures::{FutureExt, TryFutureExt};
-use http::HeaderValue;
-use hyper::body::Incoming;
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use http::{HeaderMap, HeaderValue, header};
+use hyper::body::{Bytes, Frame, Incoming};
 use hyper::{Request, Response};
 use tonic::Status;
 use tonic::body::Body;
@@ -40,10 +40,11 @@ use tonic_health::server::HealthReporter;
 use tower::Service;
 
 pub use self::direct::ShortcutHandler;
+use super::admitted::{AdmittedBody, attach};
 use super::heavy;
 use super::state::State;
 use crate::caller;
-use crate::grpc_status::{name, named_error, status};
+use crate::grpc_status::{name, status};
 
 /// Largest request, bytes: a bulk of the most numbers with the longest ids, or a piece of an import.
 const MAX_REQUEST_BYTES: usize = 16 << 20;
@@ -54,6 +55,8 @@ pub struct Services {
     state: State,
     checks: CheckServiceServer<check::Service>,
     others: Routes,
+    /// The connection that these requests arrive on.
+    peer: Arc<Peer>,
 }
 
 /// All gRPC services, and the handle by which health is told.
@@ -69,11 +72,53 @@ pub fn services(state: &State) -> Result<(Services, HealthReporter), tonic_refle
     let mut routes = Routes::builder();
     services::add_services(&mut routes, state);
     routes.add_service(health).add_service(reflection).add_service(older_reflection);
-    let checks = CheckServiceServer::new(check::Service(state.clone())).max_decoding_message_size(MAX_REQUEST_BYTES);
-    Ok((Services { state: state.clone(), checks, others: routes.routes().prepare() }, reporter))
+    let checks = CheckServiceServer::new(check::Service).max_decoding_message_size(MAX_REQUEST_BYTES);
+    Ok((Services { state: state.clone(), checks, others: routes.routes().prepare(), peer: Arc::default() }, reporter))
 }
 
 // === impl Services ===
+
+impl Services {
+    /// The services for one connection.
+    pub fn for_peer(&self, peer: Arc<Peer>) -> Self {
+        Self { peer, ..self.clone() }
+    }
+
+    /// Has the pipeline admit a request, and runs its handler.
+    async fn respond(mut self, mut request: Request<Incoming>, request_id: &str) -> Result<Response<Body>, Rejection> {
+        let (path, headers) = (request.uri().path(), request.headers());
+        let text = |name: &str| headers.get(name).map(HeaderValue::as_bytes);
+        let check_method =
+            path.strip_prefix('/').and_then(|path| path.strip_prefix(check_service_server::SERVICE_NAME));
+        let (is_stream, is_check) =
+            (check_method == Some(stream::METHOD), check_method.is_some_and(|it| it.starts_with('/')));
+        let (endpoint, parent) = (endpoint::find("POST", path), Parent::named(text(TRACEPARENT)));
+        let ticket = self.state.pipeline.admit(RequestHead {
+            api: if is_stream { Api::Stream } else { Api::Grpc },
+            endpoint,
+            peer: &self.peer,
+            credential: text(header::AUTHORIZATION.as_str()).map(bearer),
+            tenant: text(TENANT_KEY),
+            request_id,
+            timeout: caller::grpc_timeout(headers).filter(|_| !is_stream),
+        })?;
+        attach(&ticket, &mut request);
+        let handler = parent.clone().around(async {
+            let Ok(response) = if is_stream {
+                Ok(stream::serve(&self.state, &ticket, request, parent))
+            } else if is_check {
+                self.checks.call(request).await
+            } else if endpoint.is_some_and(|endpoint| endpoint.weight == Weight::Heavy) {
+                heavy::answer(self.others.call(request)).await.map(|response| response.map(Body::new))
+            } else {
+                self.others.call(request).await
+            };
+            response
+        });
+        let response = ticket.run(handler).await?;
+        Ok(response.map(|body| Body::new(AdmittedBody::new(body, ticket, key_ended))))
+    }
+}
 
 impl Service<Request<Incoming>> for Services {
     type Response = Response<Body>;
@@ -85,27 +130,33 @@ impl Service<Request<Incoming>> for Services {
     }
 
     fn call(&mut self, mut request: Request<Incoming>) -> Self::Future {
-        // Given here, so that errors name their request too, whoever makes them.
-        let given = caller::request_id(request.headers().get(REQUEST_ID_KEY).map(HeaderValue::as_bytes));
-        let id = HeaderValue::from_str(&given).expect("an id is printable");
-        request.headers_mut().insert(REQUEST_ID_KEY, id.clone());
-        let parent = Parent::named(request.headers().get(TRACEPARENT).map(HeaderValue::as_bytes));
-        let path = request.uri().path();
-        let answered =
-            match path.strip_prefix('/').and_then(|path| path.strip_prefix(check_service_server::SERVICE_NAME)) {
-                Some(stream::METHOD) => ready(Ok(stream::serve(&self.state, request, parent.clone()))).boxed(),
-                Some(method) if method.starts_with('/') => self.checks.call(request),
-                _ if heavy::is_heavy("POST", path) => {
-                    heavy::answer(self.others.call(request)).map_ok(|response| response.map(Body::new)).boxed()
-                }
-                _ => self.others.call(request).boxed(),
-            };
-        let with_id = |mut response: Response<Body>| {
-            response.headers_mut().entry(REQUEST_ID_KEY).or_insert(id);
-            response
-        };
-        parent.around(answered.map_ok(with_id)).boxed()
+        // Assigned here, so that every response has it, including rejections.
+        let request_id = dnc_pipeline::request_id(request.headers().get(REQUEST_ID_KEY).map(HeaderValue::as_bytes));
+        let value = HeaderValue::from_str(&request_id).expect("an id is printable");
+        request.headers_mut().insert(REQUEST_ID_KEY, value.clone());
+        let services = self.clone();
+        async move {
+            let response = services.respond(request, &request_id).await;
+            let mut response = response.unwrap_or_else(|why| status(&why).into_http());
+            response.headers_mut().entry(REQUEST_ID_KEY).or_insert(value);
+            Ok(response)
+        }
+        .boxed()
     }
+}
+
+/// The trailers of a stream whose key expired or was revoked.
+#[allow(clippy::result_large_err)] // tonic's own error type.
+fn key_ended(why: AuthError) -> Result<Frame<Bytes>, Status> {
+    let mut trailers = HeaderMap::new();
+    status(&why).add_header(&mut trailers)?;
+    Ok(Frame::trailers(trailers))
+}
+
+/// A request's ticket and message.
+fn admitted<M>(request: tonic::Request<M>) -> (Ticket, M) {
+    let (_, mut extensions, message) = request.into_parts();
+    (extensions.remove().expect("`Services` admits every request"), message)
 }
 
 /// Tells health whether this router can answer.

@@ -2,43 +2,20 @@
 
 use std::collections::HashMap;
 
-use dnc_core::ids::TenantId;
 use dnc_core::number::NumberError;
+use dnc_pipeline::{CallDetails, PackedResult, Rejection, Ticket};
 use dnc_proto::v1;
 use dnc_read::answer;
-use tokio::time::Instant;
-use tonic::Status;
 
-use super::check::within_limit;
-use super::status;
-use crate::api::checks::Packed;
-use crate::api::state::State;
-use crate::authentication::{self, Session};
-use crate::caller::{self, Caller};
-use crate::telemetry::{self, Api};
-
-/// Judges a bulk. The request's id comes back with the answer.
-pub async fn judge(
-    state: &State,
-    tenant: TenantId,
-    request_id: String,
-    session: Option<&Session>,
-    request: v1::PackedCheckRequest,
-    deadline: Instant,
-) -> Result<(v1::PackedCheckResponse, String), Status> {
-    within_limit(state, "numbers", request.numbers.len())?;
-    let caller = caller::asker(tenant, request.brand, request.campaign)
-        .and_then(|asker| Caller::new(Api::Grpc, request_id, asker, request.call_id, request.checked_by))
-        .map_err(|why| status(&why))?
-        .of(session);
-    telemetry::bulk(request.numbers.len());
-    authentication::spend_all(session, request.numbers.len());
-    let judged = state.checks.packed(&caller, &request.numbers, deadline).await;
-    Ok((response(request.numbers.len(), &judged), caller.request_id))
+/// `PackedCheck`.
+pub async fn check(ticket: &Ticket, request: v1::PackedCheckRequest) -> Result<v1::PackedCheckResponse, Rejection> {
+    let v1::PackedCheckRequest { numbers, call_id, checked_by, brand, campaign } = request;
+    let context = ticket.context(CallDetails { call_id, checked_by, brand, campaign })?;
+    Ok(response(numbers.len(), &context.check_packed("numbers", &numbers).await?))
 }
 
 /// The answer to so many numbers.
-fn response(numbers: usize, judged: &Packed) -> v1::PackedCheckResponse {
+fn response(numbers: usize, judged: &PackedResult) -> v1::PackedCheckResponse {
     let distinct = judged.judgements.distinct();
     let verdicts: Vec<u8> = distinct.iter().map(|judged| byte(judged.told().verdict())).collect();
     let mut response = v1::PackedCheckResponse {
@@ -82,29 +59,26 @@ fn invalid(at: usize, error: NumberError) -> v1::PackedError {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use dnc_cluster::testing::{Fake, clear, listed};
     use dnc_core::number::PhoneNumber;
     use dnc_core::verdict::{Cause, Judgement, Verdict};
+    use dnc_pipeline::Api;
     use dnc_proto::PackedRequest;
     use dnc_proto::served::check_service_server::CheckService;
     use proptest::prelude::*;
-    use tokio_util::sync::CancellationToken;
     use tonic::{Code, Request};
 
     use super::*;
     use crate::api::grpc::check::Service;
     use crate::options::Options;
+    use crate::testing::{request_with, ticket};
 
-    fn service(fake: &Fake) -> Service {
-        let options = Options { max_bulk_grpc: 50, ..Options::default() };
-        Service(State::new(fake.shared(), Arc::new(options), CancellationToken::new()))
+    fn admit<M>(fake: &Fake, message: M) -> Request<M> {
+        request_with(ticket(fake, Options { max_bulk_grpc: 50, ..Options::default() }, Api::Grpc, None), message)
     }
 
-    fn ask(numbers: &[u64]) -> Request<PackedRequest> {
-        let request = v1::PackedCheckRequest { numbers: numbers.to_vec(), ..v1::PackedCheckRequest::default() };
-        Request::new(PackedRequest(request))
+    fn ask(numbers: &[u64]) -> PackedRequest {
+        PackedRequest(v1::PackedCheckRequest { numbers: numbers.to_vec(), ..v1::PackedCheckRequest::default() })
     }
 
     fn stale() -> Judgement {
@@ -148,9 +122,8 @@ mod tests {
             let bulk = v1::BulkCheckRequest { items: items.collect(), ..v1::BulkCheckRequest::default() };
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
             let (packed, bulk) = runtime.block_on(async {
-                let service = service(&fake);
-                let packed = service.packed_check(ask(&asked)).await.expect("answers").into_inner();
-                (packed, service.bulk_check(Request::new(bulk)).await.expect("answers").into_inner())
+                let packed = Service.packed_check(admit(&fake, ask(&asked))).await.expect("answers").into_inner();
+                (packed, Service.bulk_check(admit(&fake, bulk)).await.expect("answers").into_inner())
             });
             prop_assert_eq!(packed.verdicts.len(), asked.len());
             prop_assert!(packed.answer.is_empty() || packed.answer.len() == asked.len());
@@ -164,7 +137,8 @@ mod tests {
     #[tokio::test]
     async fn numbers_that_share_their_answers_name_none() {
         let fake = Fake::founded();
-        let response = service(&fake).packed_check(ask(&[12_015_550_100, 5])).await.expect("answers").into_inner();
+        let response =
+            Service.packed_check(admit(&fake, ask(&[12_015_550_100, 5]))).await.expect("answers").into_inner();
         assert_eq!((response.verdicts, response.answer.len(), response.answers.len()), (vec![5, 6], 0, 1));
         assert_eq!(response.errors[0].at, 1);
     }
@@ -172,13 +146,13 @@ mod tests {
     #[tokio::test]
     async fn limits_are_those_of_the_bulk() {
         for request in [ask(&[]), ask(&[12_015_550_100; 51])] {
-            let refused = service(&Fake::founded()).packed_check(request).await.expect_err("refused");
+            let refused = Service.packed_check(admit(&Fake::founded(), request)).await.expect_err("refused");
             assert_eq!(refused.code(), Code::InvalidArgument);
             assert!(refused.message().contains("numbers: a bulk has 1 to 50"), "{refused}");
         }
         let mut request = ask(&[12_015_550_100]);
-        request.get_mut().0.call_id = "x".repeat(dnc_core::failure::MAX_ID_BYTES + 1);
-        let refused = service(&Fake::founded()).packed_check(request).await.expect_err("too long");
+        request.0.call_id = "x".repeat(dnc_core::failure::MAX_ID_BYTES + 1);
+        let refused = Service.packed_check(admit(&Fake::founded(), request)).await.expect_err("too long");
         assert!(refused.message().starts_with("call_id"), "{refused}");
     }
 }

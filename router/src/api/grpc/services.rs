@@ -23,7 +23,7 @@ impl Service {
     /// The call that a request makes, and its request id.
     fn begin<M>(&self, request: &Request<M>) -> (Call, String) {
         let (session, metadata) = (request.extensions().get().cloned(), request.metadata());
-        (Call { state: self.0.clone(), session, timeout: grpc_timeout(metadata) }, grpc_request_id(metadata))
+        (Call { state: self.0.clone(), session, timeout: grpc_timeout(metadata.as_ref()) }, grpc_request_id(metadata))
     }
 }
 

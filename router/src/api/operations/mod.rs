@@ -20,7 +20,7 @@ use dnc_lists::import;
 use dnc_proto::v1;
 
 use super::state::State;
-use crate::authentication::Session;
+use dnc_pipeline::Session;
 
 /// The result of an operation.
 pub type Result<T> = std::result::Result<T, Error>;
@@ -53,7 +53,7 @@ pub struct Details {
 impl Call {
     /// The client's identity and role.
     pub fn principal(&self) -> Result<Principal> {
-        Ok(self.authentication.principal(self.session.as_ref())?)
+        Ok(self.pipeline.principal(self.session.as_ref())?)
     }
 }
 
@@ -96,7 +96,7 @@ macro_rules! from_failures {
 
 from_failures!(
     Invalid,
-    crate::authentication::Refused,
+    dnc_pipeline::AuthError,
     dnc_admin::backup::Error,
     dnc_admin::keys::Error,
     dnc_admin::operate::Error,

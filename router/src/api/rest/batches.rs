@@ -4,7 +4,6 @@ use axum::Json;
 use axum::extract::{DefaultBodyLimit, State as Shared};
 use axum::http::StatusCode;
 use dnc_core::failure::Invalid;
-use dnc_core::failure::Invalid;
 use dnc_optouts::suppress::{BulkAnswer, BulkItem, Error, Outcome};
 use dnc_proto::v1::{
     BulkAddSuppressionsRequest, BulkGrantExemptionsRequest, BulkRemoveSuppressionsRequest, BulkRevokeExemptionsRequest,

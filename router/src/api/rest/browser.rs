@@ -6,26 +6,22 @@
 use std::net::IpAddr;
 
 use axum::Router;
-use axum::extract::{Request, State as Shared};
+use axum::extract::Request;
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, Uri, header};
-use axum::middleware::{self, Next};
-use axum::response::{IntoResponse, Response};
 use dnc_meta_client::trace::TRACEPARENT;
+use dnc_pipeline::Mode;
 use dnc_proto::{API_KEY, REQUEST_ID_KEY, RETRY_AFTER_MS, TENANT_KEY};
 use tower_http::cors::{AllowOrigin, CorsLayer};
 
-use super::problem::Problem;
 use super::write_id::IDEMPOTENCY_KEY;
-use crate::api::state::State;
-use crate::authentication::Mode;
-use crate::options::Origin;
+use crate::options::{Options, Origin};
 
 /// Said with every answer. A proxy that keeps an answer would say CLEAR after an opt-out.
-const TOLD: [(HeaderName, &str); 3] = [
-    (header::CACHE_CONTROL, "no-store"),
-    (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
-    (header::REFERRER_POLICY, "no-referrer"),
+const TOLD: [(HeaderName, HeaderValue); 3] = [
+    (header::CACHE_CONTROL, HeaderValue::from_static("no-store")),
+    (header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff")),
+    (header::REFERRER_POLICY, HeaderValue::from_static("no-referrer")),
 ];
 
 /// Lets pages of the named sites ask and read. Without any, browsers let none read.
@@ -42,27 +38,24 @@ pub fn with_cors(app: Router, allowed: &[Origin]) -> Router {
         .allow_methods([Method::GET, Method::POST, Method::PUT, Method::PATCH, Method::DELETE])
         .allow_headers(named.into_iter().chain([header::CONTENT_TYPE, header::AUTHORIZATION]).collect::<Vec<_>>())
         .expose_headers(
-            [REQUEST_ID_KEY, RETRY_AFTER_MS, "retry-after", super::gate::VERDICT].map(HeaderName::from_static),
+            [REQUEST_ID_KEY, RETRY_AFTER_MS, "retry-after", super::check::VERDICT].map(HeaderName::from_static),
         );
     app.layer(cors)
 }
 
-/// Refuses what a page of another site would change, and says with each answer how it is to be treated.
-pub fn guarded(app: Router, state: State) -> Router {
-    app.layer(middleware::from_fn_with_state(state, guard))
-}
-
-async fn guard(Shared(state): Shared<State>, request: Request, next: Next) -> Response {
-    let needs_keys = state.options.authentication == Mode::Required;
+/// Whether the request comes from a page of another site and would change something, or follow events.
+pub fn is_forbidden(request: &Request, options: &Options) -> bool {
     // Browsers let any page read a WebSocket. One that is served from the browser's own machine is a developer's.
     let is_socket = request.uri().path() == super::socket::PATH && !is_of_a_local_page(request.headers());
-    let refused = (is_socket || !request.method().is_safe())
-        && is_of_another_site(request.headers(), &state.options.allowed_origins, needs_keys);
-    let mut response = if refused { Problem::foreign_page().into_response() } else { next.run(request).await };
+    (is_socket || !request.method().is_safe())
+        && is_of_another_site(request.headers(), &options.allowed_origins, options.authentication == Mode::Required)
+}
+
+/// Adds the headers that tell browsers and proxies how to treat a response.
+pub fn add_headers(headers: &mut HeaderMap) {
     for (name, value) in TOLD {
-        response.headers_mut().entry(name).or_insert(HeaderValue::from_static(value));
+        headers.entry(name).or_insert(value);
     }
-    response
 }
 
 /// Whether a page of a site that nobody named sends this. Programs other than browsers send neither of the two headers.

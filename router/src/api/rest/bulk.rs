@@ -1,24 +1,15 @@
-//! The answer to a bulk check, as JSON. Most of what is said of a number is a judgement with its evidence, and thousands of numbers
-//! share it: it is written once, and copied for each, which makes bulks 3.7 times as fast.
-
-use std::collections::HashMap;
-use std::sync::Arc;
+//! The JSON response to a bulk check.
 
 use dnc_core::verdict::Verdict;
+use dnc_pipeline::BulkResult;
 use dnc_proto::json::CheckAnswer;
-use dnc_read::answer::{Answer, invalid_number, malformed};
-use foldhash::fast::FixedState;
+use dnc_read::answer::{JsonWriter, invalid_number, malformed};
 use jiff::Timestamp;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use crate::api::checks::Judged;
-
-/// How the whole begins, and how the answer for each number.
+/// The start of the response.
 const WHOLE: &str = r#"{"results":["#;
-const EACH: &str = r#"{"phone_number":""#;
-/// Room for the answer for a number with the evidence of one list: a buffer that grows is copied each time.
-const USUAL_BYTES: usize = 448;
 
 /// The answer to a bulk check.
 #[derive(Serialize, ToSchema)]
@@ -41,12 +32,11 @@ pub struct BulkShown<'a> {
 }
 
 /// A [`BulkShown`] of what was judged of these texts, written.
-pub fn write(judged: &Judged, texts: &[String], call_id: &str) -> Vec<u8> {
-    let mut json = Vec::with_capacity(texts.len() * USUAL_BYTES);
+pub fn write(judged: &BulkResult, texts: &[String], call_id: &str) -> Vec<u8> {
+    let mut json = Vec::with_capacity(texts.len() * JsonWriter::USUAL_BYTES);
     json.extend_from_slice(WHOLE.as_bytes());
     let (mut clear, mut unknown, mut errors) = (0, 0, 0);
-    // What follows the number in all answers that share a judgement, by where that is.
-    let mut ends: HashMap<_, String, FixedState> = HashMap::default();
+    let writer = JsonWriter::new(judged.revision, judged.checked_at, "");
     for (at, (item, text)) in judged.items.iter().zip(texts).enumerate() {
         if at > 0 {
             json.push(b',');
@@ -55,10 +45,7 @@ pub fn write(judged: &Judged, texts: &[String], call_id: &str) -> Vec<u8> {
             Ok(answer) => {
                 clear += usize::from(answer.verdict() == Verdict::Clear);
                 unknown += usize::from(matches!(answer.verdict(), Verdict::Unknown(_)));
-                let end = ends.entry(Arc::as_ptr(&answer.judged)).or_insert_with(|| end_of(answer));
-                json.extend_from_slice(EACH.as_bytes());
-                json.extend_from_slice(answer.number.text().as_bytes());
-                json.extend_from_slice(end.as_bytes());
+                writer.write(answer, &mut json);
             }
             Err(why) => {
                 errors += 1;
@@ -82,23 +69,18 @@ pub fn write(judged: &Judged, texts: &[String], call_id: &str) -> Vec<u8> {
     json
 }
 
-/// What an answer says after the number.
-fn end_of(answer: &Answer) -> String {
-    let message =
-        dnc_proto::v1::CheckResponse { phone_number: String::new(), ..answer.clone().into_message(String::new()) };
-    let json = plain(&CheckAnswer::of(&message));
-    json.strip_prefix(EACH).expect("the number comes first").to_owned()
-}
-
 fn plain(shown: &impl Serialize) -> String {
     serde_json::to_string(shown).expect("texts and numbers can be written")
 }
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use dnc_cluster::testing::{clear, listed, number};
     use dnc_core::number::NumberError;
     use dnc_core::verdict::Judgement;
+    use dnc_read::answer::Answer;
     use dnc_read::judgement::SharedJudgement;
 
     use super::*;
@@ -114,7 +96,7 @@ mod tests {
             4 => Err(NumberError::Letter),
             _ => Ok(Answer { number: number(text), judged: Arc::clone(&judgements[at % 3]), revision, checked_at }),
         };
-        let judged = Judged { revision, checked_at, items: texts.iter().enumerate().map(item).collect() };
+        let judged = BulkResult { revision, checked_at, items: texts.iter().enumerate().map(item).collect() };
         let answers: Vec<_> = judged
             .items
             .iter()

@@ -1,29 +1,27 @@
-//! Checks over REST.
+//! Checks and the gate over REST.
 
-use axum::extract::State as Shared;
+use axum::Extension;
 use axum::http::header::CONTENT_TYPE;
+use axum::http::{HeaderName, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
-use axum::{Extension, Json};
-use dnc_core::failure::Invalid;
-use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
+use dnc_core::verdict::Verdict;
+use dnc_pipeline::{CallDetails, GateDecision, RequestContext, Ticket};
 use dnc_proto::json::CheckAnswer;
-use dnc_read::answer::invalid_number;
+use dnc_read::answer::{JsonWriter, invalid_number};
 use serde::Deserialize;
-use tokio::time::Instant;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::bulk::{self, BulkShown};
-use super::frame::RequestId;
 use super::openapi::{PhoneText, TenantHeader};
 use super::problem::Problem;
-use super::read::{Authenticated, Body, Params, PhonePath, Tenant};
+use super::read::{Body, Params, PhonePath};
 use crate::api::state::State;
-use crate::authentication;
-use crate::caller::{self, Caller};
-use crate::telemetry::{self, Api};
+
+/// The header in which the gate returns the verdict.
+pub const VERDICT: &str = "dnc-verdict";
 
 /// Parameters of a check by path.
 #[derive(Deserialize, IntoParams)]
@@ -99,17 +97,20 @@ pub struct BulkBody {
     campaign: String,
 }
 
-impl CheckParams {
-    /// Who asks.
-    pub fn caller(self, tenant: TenantId, id: RequestId) -> Result<Caller, Invalid> {
-        caller::asker(tenant, self.brand, self.campaign)
-            .and_then(|asker| Caller::new(Api::Rest, id.0, asker, self.call_id, self.checked_by))
+impl From<CheckParams> for CallDetails {
+    fn from(CheckParams { call_id, checked_by, brand, campaign }: CheckParams) -> Self {
+        Self { call_id, checked_by, brand, campaign }
     }
 }
 
-/// The routes.
+/// The routes that read a body.
 pub fn routes() -> OpenApiRouter<State> {
-    OpenApiRouter::new().routes(routes!(one_by_path)).routes(routes!(one)).routes(routes!(many))
+    OpenApiRouter::new().routes(routes!(one)).routes(routes!(many))
+}
+
+/// The routes without a body. They need no time limit besides the pipeline's deadline.
+pub fn bodiless_routes() -> OpenApiRouter<State> {
+    OpenApiRouter::new().routes(routes!(one_by_path)).routes(routes!(pass))
 }
 
 /// Checks one number, named in the path.
@@ -121,18 +122,12 @@ pub fn routes() -> OpenApiRouter<State> {
     params(("phone" = PhoneText, Path, description = "The number."), CheckParams, TenantHeader),
     responses((status = 200, description = "The verdict.", body = CheckAnswer<'static>))
 )]
-pub async fn one_by_path(
-    Shared(state): Shared<State>,
-    Extension(id): Extension<RequestId>,
-    Tenant(tenant): Tenant,
-    Authenticated(session): Authenticated,
+async fn one_by_path(
+    Extension(ticket): Extension<Ticket>,
     PhonePath(phone): PhonePath,
     Params(params): Params<CheckParams>,
 ) -> Result<Response, Problem> {
-    let caller = params.caller(tenant, id).map_err(Problem::in_parameters)?.of(session.as_ref());
-    let number =
-        PhoneNumber::parse(&phone).map_err(|why| Problem::not_a_number("phone", &invalid_number(why).message))?;
-    Ok(answer(&state, &caller, number).await)
+    check(ticket.context(params.into()).map_err(Problem::in_parameters)?, &phone, "phone").await
 }
 
 /// Checks one number.
@@ -145,20 +140,10 @@ pub async fn one_by_path(
     request_body = CheckBody,
     responses((status = 200, description = "The verdict.", body = CheckAnswer<'static>))
 )]
-pub async fn one(
-    Shared(state): Shared<State>,
-    Extension(id): Extension<RequestId>,
-    Tenant(tenant): Tenant,
-    Authenticated(session): Authenticated,
-    Body(body): Body<CheckBody>,
-) -> Result<Response, Problem> {
-    let caller = caller::asker(tenant, body.brand, body.campaign)
-        .and_then(|asker| Caller::new(Api::Rest, id.0, asker, body.call_id, body.checked_by))
-        .map_err(Problem::in_body)?
-        .of(session.as_ref());
-    let number = PhoneNumber::parse(&body.phone_number)
-        .map_err(|why| Problem::not_a_number("#/phone_number", &invalid_number(why).message))?;
-    Ok(answer(&state, &caller, number).await)
+async fn one(Extension(ticket): Extension<Ticket>, Body(body): Body<CheckBody>) -> Result<Response, Problem> {
+    let CheckBody { phone_number, call_id, checked_by, brand, campaign } = body;
+    let context = ticket.context(CallDetails { call_id, checked_by, brand, campaign }).map_err(Problem::in_body)?;
+    check(context, &phone_number, "#/phone_number").await
 }
 
 /// Checks many numbers, all by one revision of the catalog.
@@ -171,33 +156,62 @@ pub async fn one(
     request_body = BulkBody,
     responses((status = 200, description = "The verdicts.", body = BulkShown<'static>))
 )]
-pub async fn many(
-    Shared(state): Shared<State>,
-    Extension(id): Extension<RequestId>,
-    Tenant(tenant): Tenant,
-    Authenticated(session): Authenticated,
-    Body(body): Body<BulkBody>,
-) -> Result<Response, Problem> {
-    let caller = caller::asker(tenant, body.brand, body.campaign)
-        .and_then(|asker| Caller::new(Api::Rest, id.0, asker, body.call_id, body.checked_by))
-        .map_err(Problem::in_body)?
-        .of(session.as_ref());
-    let (count, max) = (body.phone_numbers.len(), state.options.max_bulk_rest);
-    if count == 0 || count > max {
-        let detail = format!("a bulk has 1 to {max} numbers, this one {count}");
-        return Err(Problem::in_body(Invalid::new("phone_numbers", detail)));
-    }
-    telemetry::bulk(count);
-    authentication::spend_all(session.as_ref(), count);
-    let numbers = body.phone_numbers.iter().map(|text| PhoneNumber::parse(text)).collect();
-    let deadline = Instant::now() + state.checks.deadline();
-    let judged = state.checks.many(&caller, &[], numbers, deadline, "bulk").await;
-    let json = bulk::write(&judged, &body.phone_numbers, &caller.call_id);
-    Ok(([(CONTENT_TYPE, "application/json")], json).into_response())
+async fn many(Extension(ticket): Extension<Ticket>, Body(body): Body<BulkBody>) -> Result<Response, Problem> {
+    let BulkBody { phone_numbers, call_id, checked_by, brand, campaign } = body;
+    let context = ticket.context(CallDetails { call_id, checked_by, brand, campaign }).map_err(Problem::in_body)?;
+    let result = context.check_bulk("phone_numbers", phone_numbers.iter().map(String::as_str)).await;
+    Ok(json(bulk::write(&result.map_err(Problem::in_body)?, &phone_numbers, context.call_id())))
 }
 
-async fn answer(state: &State, caller: &Caller, number: PhoneNumber) -> Response {
-    let deadline = Instant::now() + state.checks.deadline();
-    let answer = state.checks.one(caller, number, deadline).await.into_message(String::new());
-    Json(CheckAnswer::of(&answer).with_call_id(&caller.call_id)).into_response()
+/// Whether a call may pass: 204 and nothing else is yes.
+///
+/// It may if its number is CLEAR, or would be but for registries that are being rolled out. The header `dnc-verdict` says what a check says.
+#[utoipa::path(
+    get,
+    path = "/api/v1/dnc/gate/{phone}",
+    operation_id = "pass_gate",
+    tag = "gate",
+    params(("phone" = PhoneText, Path, description = "The number."), CheckParams, TenantHeader),
+    responses(
+        (status = 204, description = "The call may be made."),
+        (status = 403, description = "It may not: the number is LISTED, UNKNOWN or none. Or the API key does not allow this."),
+    )
+)]
+async fn pass(
+    Extension(ticket): Extension<Ticket>,
+    PhonePath(phone): PhonePath,
+    Params(params): Params<CheckParams>,
+) -> Result<Response, Problem> {
+    let context = ticket.context(params.into()).map_err(Problem::in_parameters)?;
+    let number = PhoneNumber::parse(&phone).map_err(|why| Problem::call_stopped(invalid_number(why).message))?;
+    let GateDecision { passes, answer } = context.gate(number).await.map_err(Problem::in_parameters)?;
+    let judgement = answer.judged.judgement();
+    let mut response = match passes {
+        true => StatusCode::NO_CONTENT.into_response(),
+        false => {
+            Problem::call_stopped(format!("{}: {}", judgement.verdict, judgement.grounds().join(", "))).into_response()
+        }
+    };
+    let verdict = match judgement.verdict {
+        Verdict::Clear => HeaderValue::from_static("CLEAR"),
+        other => HeaderValue::try_from(other.to_string()).expect("a verdict is plain text"),
+    };
+    response.headers_mut().insert(const { HeaderName::from_static(VERDICT) }, verdict);
+    Ok(response)
+}
+
+/// Checks one number. `pointer` names its position in the request, for the error if it is invalid.
+async fn check(context: RequestContext, text: &str, pointer: &str) -> Result<Response, Problem> {
+    let number =
+        PhoneNumber::parse(text).map_err(|why| Problem::not_a_number(pointer, &invalid_number(why).message))?;
+    let answer = context.check(number).await.map_err(Problem::in_parameters)?;
+    let mut body = Vec::with_capacity(JsonWriter::USUAL_BYTES);
+    JsonWriter::new(answer.revision, answer.checked_at, context.call_id()).write(&answer, &mut body);
+    Ok(json(body))
+}
+
+fn json(body: Vec<u8>) -> Response {
+    let mut response = Response::new(body.into());
+    response.headers_mut().insert(CONTENT_TYPE, const { HeaderValue::from_static("application/json") });
+    response
 }

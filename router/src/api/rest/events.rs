@@ -17,9 +17,6 @@ use super::read::{Authenticated, By, Tenant};
 use crate::api::state::State;
 use crate::api::subscriber::Subscriber;
 
-/// Where the stream is.
-pub const PATH: &str = "/api/v1/dnc/events";
-
 /// The routes.
 pub fn routes() -> OpenApiRouter<State> {
     OpenApiRouter::new().routes(routes!(subscribe))

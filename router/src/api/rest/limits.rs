@@ -1,6 +1,5 @@
-//! What every REST request is held to: how many are under way at once, and how long one may take.
+//! The time limit of a REST request.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use axum::extract::{Request, State as Shared};
@@ -9,11 +8,8 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use dnc_admin::report;
 use dnc_core::failure::{Failure, Kind};
-use futures::FutureExt;
 
 use super::problem::Problem;
-use crate::admission::{Held, named};
-use crate::api::heavy;
 use crate::api::state::State;
 use crate::options::Options;
 
@@ -22,8 +18,6 @@ const READ: Duration = Duration::from_secs(10);
 /// What a room's own limit is given more, so that its own words are heard: it knows best what was done.
 const MARGIN: Duration = Duration::from_secs(2);
 
-/// Paths that are answered however much is under way.
-const PROBES: [&str; 3] = ["/healthz", "/readyz", "/metrics"];
 /// The path of a write that takes longer than others.
 const WARM: &str = "/internal/dnc/cache/warm";
 /// Paths below this one change nothing, by whatever method they are asked.
@@ -38,27 +32,6 @@ impl Failure for MaybeDone {
     fn kind(&self) -> Kind {
         Kind::Unavailable
     }
-}
-
-/// Refuses a request when as many are under way as the router takes.
-pub async fn admit(Shared(state): Shared<State>, request: Request, next: Next) -> Response {
-    // Subscribers stay for days, and have a bound of their own.
-    if PROBES.contains(&request.uri().path()) || request.uri().path() == super::events::PATH {
-        return next.run(request).await;
-    }
-    match state.admission.request(named(request.headers())) {
-        Ok(place) => run(request, next).await.map(|body| axum::body::Body::new(Held::new(body, place))),
-        Err(why) => Problem::of(&why).into_response(),
-    }
-}
-
-/// Has a request answered; one about thousands of entries where it holds up no other.
-async fn run(request: Request, next: Next) -> Response {
-    if !heavy::is_heavy(request.method().as_str(), request.uri().path()) {
-        return next.run(request).await;
-    }
-    let Ok(response) = heavy::answer(next.run(request).map(Ok::<_, Infallible>)).await;
-    response.map(axum::body::Body::new)
 }
 
 /// Limits the time of a request that neither sends nor receives for long, the reading of its body included.

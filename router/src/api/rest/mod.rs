@@ -7,7 +7,6 @@
 //! body: they hold phone numbers. Start at [`router`].
 
 mod audit;
-mod authenticate;
 mod backups;
 mod batches;
 mod browser;
@@ -18,7 +17,6 @@ mod cluster;
 mod console;
 mod events;
 mod frame;
-mod gate;
 mod handlers;
 mod import;
 mod limits;
@@ -41,7 +39,6 @@ mod write_id;
 use std::sync::Arc;
 
 use axum::Router;
-use axum::extract::DefaultBodyLimit;
 use axum::middleware;
 use tower_http::normalize_path::NormalizePath;
 use utoipa_axum::router::OpenApiRouter;
@@ -52,23 +49,26 @@ use super::state::State;
 /// Writes the process's metrics in Prometheus' text form.
 pub type Metrics = Arc<dyn Fn() -> String + Send + Sync>;
 
+/// The REST service.
+pub type App = NormalizePath<Router>;
+
 /// All paths.
-pub fn router(state: State, metrics: Metrics) -> Router {
+pub fn router(state: State, metrics: Metrics) -> App {
     let options = Arc::clone(&state.options);
     let timely = middleware::from_fn_with_state(state.clone(), limits::timely);
     let covered = middleware::from_fn_with_state(state.clone(), claim::covered);
     let routes = merged(brief()).merge(merged(keyed()).layer(covered)).layer(timely).merge(merged(long()));
-    let app = openapi::split(routes.merge(process::routes(metrics)).with_state(state.clone()), &options)
-        .fallback(async || Problem::not_found("there is nothing under this path"))
-        .method_not_allowed_fallback(async || Problem::method_not_allowed())
-        .layer(DefaultBodyLimit::max(options.max_body_bytes))
-        .layer(middleware::from_fn_with_state(state.clone(), limits::admit))
-        .layer(middleware::from_fn_with_state(state.clone(), authenticate::authenticate));
-    let app = browser::guarded(app, state.clone()).layer(middleware::from_fn_with_state(state, frame::frame));
+    let app = openapi::split(
+        routes.merge(check::bodiless_routes()).merge(process::routes(metrics)).with_state(state.clone()),
+        &options,
+    )
+    .fallback(async || Problem::not_found("there is nothing under this path"))
+    .method_not_allowed_fallback(async || Problem::method_not_allowed())
+    .layer(middleware::from_fn_with_state(state, frame::frame));
     let app = browser::with_cors(app, &options.allowed_origins);
     let console = if options.console { console::routes() } else { Router::new() };
     // People and programs put a slash behind a path, or leave it out.
-    console.fallback_service(NormalizePath::trim_trailing_slash(app))
+    NormalizePath::trim_trailing_slash(app.merge(console))
 }
 
 /// What is answered at once, within the time that any request has.
@@ -79,7 +79,6 @@ fn brief() -> Vec<OpenApiRouter<State>> {
         registries::routes(),
         cluster::routes(),
         audit::routes(),
-        gate::routes(),
         webhooks::routes(),
     ]
 }

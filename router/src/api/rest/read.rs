@@ -17,8 +17,8 @@ use serde_json::error::Category;
 
 use super::problem::Problem;
 use crate::api::state::State;
-use crate::authentication::Session;
 use crate::caller;
+use dnc_pipeline::Session;
 
 /// Longest part of a body that is repeated in an error, in characters.
 const MAX_DETAIL_CHARS: usize = 300;
@@ -147,7 +147,7 @@ impl FromRequestParts<State> for By {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, state: &State) -> Result<Self, Problem> {
-        let by = state.authentication.principal(parts.extensions.get::<Session>());
+        let by = state.pipeline.principal(parts.extensions.get::<Session>());
         by.map(Self).map_err(|why| Problem::of(&why))
     }
 }

@@ -3,6 +3,7 @@
 use axum::Json;
 use axum::http::header::CONTENT_SECURITY_POLICY;
 use axum::response::{Html, IntoResponse, Response};
+use dnc_core::failure::Invalid;
 use dnc_proto::v1;
 use serde::Deserialize;
 use utoipa::IntoParams;

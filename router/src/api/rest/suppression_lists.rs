@@ -6,7 +6,6 @@ use axum::extract::State as Shared;
 use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
 use dnc_core::failure::Invalid;
-use dnc_core::failure::Invalid;
 use dnc_optouts::suppress::{Error, Format, MAX_PIECE};
 use dnc_proto::v1::ImportSuppressionsResponse;
 use futures::StreamExt;

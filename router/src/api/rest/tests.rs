@@ -11,7 +11,7 @@ mod suppression;
 use dnc_proto::TENANT_KEY;
 use std::sync::Arc;
 
-use axum::Router;
+use super::App;
 use axum::body::{Body, to_bytes};
 use axum::http::{HeaderValue, Method, Request, Response, StatusCode};
 use dnc_cluster::testing::{Fake, Written, clear, listed, number};
@@ -24,7 +24,7 @@ use super::router;
 use crate::api::state::State;
 use crate::options::Options;
 
-fn app(fake: &Fake) -> Router {
+fn app(fake: &Fake) -> App {
     let options = Options { max_bulk_rest: 5, max_body_bytes: 2_000, ..Options::default() };
     let state = State::new(fake.shared(), Arc::new(options), CancellationToken::new());
     router(state, Arc::new(|| "dnc_up 1\n".into()))

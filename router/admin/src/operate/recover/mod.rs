@@ -55,8 +55,9 @@ impl Operators {
             shards: asked.shards.iter().copied().map(ShardId).collect(),
             gone: asked.gone.iter().copied().collect(),
         };
-        let of =
-            |known: &dnc_meta_client::Known| known.catalog.recoveries.past.iter().find(|past| past.id == id).map(told);
+        let of = |known: &dnc_meta_client::CatalogSnapshot| {
+            known.catalog.recoveries.past.iter().find(|past| past.id == id).map(told)
+        };
         if let Some(done) = of(&self.cluster.known()) {
             return Ok(done);
         }

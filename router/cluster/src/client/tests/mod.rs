@@ -9,7 +9,7 @@ use dnc_core::ids::{RequestId, ShardId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::suppression::{Origin, Suppression};
 use dnc_core::tenant::DEFAULT_TENANT_ID;
-use dnc_core::verdict::{Asker, Cause, LiveFinding, Verdict};
+use dnc_core::verdict::{CallScope, Cause, LiveFinding, Verdict};
 use dnc_proto::internal as wire;
 use tokio::time::{Instant, timeout};
 
@@ -21,7 +21,7 @@ const LONG: Duration = Duration::from_secs(10);
 
 async fn check(route: &ShardClient, limit: Duration) -> Verdict {
     let number = PhoneNumber::from_u64(12_015_550_100).expect("a number");
-    let asker = Asker::tenant(DEFAULT_TENANT_ID);
+    let asker = CallScope::tenant(DEFAULT_TENANT_ID);
     let checked = route.check(&[number], &asker, "r", Instant::now() + limit).await;
     checked.judgements.get(0).expect("judged").verdict()
 }
@@ -67,7 +67,7 @@ async fn a_bulk_that_no_node_answers_in_one_call_is_asked_about_in_several() {
     let cluster = Cluster::start().await;
     let numbers = 12_015_550_000..12_015_550_000 + 2 * wire::NodeCheckRequest::MAX_NUMBERS as u64 + 1;
     let numbers: Vec<PhoneNumber> = numbers.map(|digits| PhoneNumber::from_u64(digits).expect("a number")).collect();
-    let asker = Asker::tenant(DEFAULT_TENANT_ID);
+    let asker = CallScope::tenant(DEFAULT_TENANT_ID);
     let checked = cluster.route.check(&numbers, &asker, "r", Instant::now() + LONG).await;
     assert_eq!(checked.judgements.len(), numbers.len());
     assert!(checked.judgements.distinct().iter().all(|judged| judged.verdict() == Verdict::Clear));

@@ -10,6 +10,8 @@ mod sftp;
 use dnc_cluster::testing::Fake;
 use dnc_core::registry::{Fetch, SealedKey, Settings};
 
+use dnc_remote::SyncOptions;
+
 use super::*;
 
 /// Two numbers of area 201.

@@ -20,18 +20,18 @@ const MAX_KEPT: usize = 1 << 17;
 /// Lists of which each set has its own place among the pages that a check looks into.
 const FIRST_LISTS: usize = 3;
 /// A number that nobody has judged yet.
-pub(super) const NOBODY: u32 = u32::MAX;
+pub(super) const NO_ENTRY: u32 = u32::MAX;
 
 /// Judgements by one view, on one day, of numbers that have nothing of their own.
 pub struct JudgementCache {
     view: Arc<View>,
     today: Date,
-    pub(super) kept: RwLock<Kept>,
+    pub(super) kept: RwLock<CacheEntries>,
 }
 
 /// What a cache holds. It only grows.
 #[derive(Default)]
-pub(super) struct Kept {
+pub(super) struct CacheEntries {
     pub(super) judgements: Vec<Arc<SharedJudgement>>,
     /// Where they are: areas of one list share a judgement.
     pages: HashMap<CacheKey, CacheRow, FixedState>,
@@ -46,18 +46,18 @@ pub(super) struct CacheKey {
     pub(super) lists: u64,
 }
 
-/// For each area the place of its judgement in the cache, or [`NOBODY`].
+/// For each area the place of its judgement in the cache, or [`NO_ENTRY`].
 type Areas = [u32; Area::END as usize];
 
 /// What stands in the cache under one key.
 struct CacheRow(Box<Areas>);
 
 /// A page on which nothing stands.
-static BLANK: Areas = [NOBODY; Area::END as usize];
+static BLANK: Areas = [NO_ENTRY; Area::END as usize];
 
 /// The pages that a check looks into, by which registries list a number.
-pub(super) struct Open<'a> {
-    kept: &'a Kept,
+pub(super) struct CacheReader<'a> {
+    kept: &'a CacheEntries,
     tenant: TenantId,
     /// Where only the first registries of the view list a number, each page has its place: which of them it is changes from number to
     /// number, and a search would guess wrong half of the time. Blank where nobody has looked for it yet.
@@ -114,19 +114,19 @@ impl Default for CacheRow {
     }
 }
 
-// === impl Open ===
+// === impl CacheReader ===
 
-impl<'a> Open<'a> {
-    pub(super) fn new(kept: &'a Kept, tenant: TenantId) -> Self {
-        Open { kept, tenant, first: [&BLANK; 1 << FIRST_LISTS], others: Vec::new() }
+impl<'a> CacheReader<'a> {
+    pub(super) fn new(kept: &'a CacheEntries, tenant: TenantId) -> Self {
+        CacheReader { kept, tenant, first: [&BLANK; 1 << FIRST_LISTS], others: Vec::new() }
     }
 
-    /// The place in the cache of what judges numbers of this area that these lists hold, or [`NOBODY`].
+    /// The place in the cache of what judges numbers of this area that these lists hold, or [`NO_ENTRY`].
     #[inline]
     pub(super) fn place(&mut self, lists: u64, area: Area) -> u32 {
         let area = usize::from(area.to_u16());
-        match self.first.get(lists as usize).map_or(NOBODY, |page| page[area]) {
-            NOBODY => self.look_for(lists).map_or(NOBODY, |page| page[area]),
+        match self.first.get(lists as usize).map_or(NO_ENTRY, |page| page[area]) {
+            NO_ENTRY => self.look_for(lists).map_or(NO_ENTRY, |page| page[area]),
             place => place,
         }
     }

@@ -192,7 +192,7 @@ proptest! {
     ) {
         let now = Now { today: TODAY, ms: 5 };
         let cache = JudgementCache::new(view(), TODAY);
-        let asker = Asker::tenant(if small { SMALL } else { DEFAULT_TENANT_ID });
+        let asker = CallScope::tenant(if small { SMALL } else { DEFAULT_TENANT_ID });
         let (first, second) = all.split_at(all.len() / 2);
         let (first, second) = (ShardNumbers::of(first, 0), ShardNumbers::of(second, u32::try_from(first.len()).expect("few")));
         let reads = [first.settled(), if settles { second.settled() } else { second.read() }];
@@ -225,7 +225,7 @@ fn areas_of_one_list_share_a_judgement() {
     };
     let all: Vec<Known> = (201..=209).map(|area| known(area, area % 2 == 0)).collect();
     let asked = ShardNumbers::of(&all, 0);
-    let asker = Asker::tenant(DEFAULT_TENANT_ID);
+    let asker = CallScope::tenant(DEFAULT_TENANT_ID);
     let judged = judge_all(all.len(), &asker, &cache, &[asked.settled()], Now { today: TODAY, ms: 5 });
     let verdicts: Vec<Verdict> = judged.distinct().iter().map(|judged| judged.verdict()).collect();
     assert_eq!(verdicts, [Verdict::Clear, Verdict::Listed]);

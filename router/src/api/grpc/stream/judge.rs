@@ -2,22 +2,17 @@
 
 use std::future::Future;
 
-use dnc_audit::Asked;
+use dnc_audit::AuditIds;
 use dnc_core::failure::MAX_ID_BYTES;
-use dnc_core::verdict::Asker;
+use dnc_pipeline::{CallDetails, Rejection, RequestContext, Ticket};
 use dnc_proto::{Preparing, v1};
 use dnc_read::answer::{self, WRITTEN};
 use dnc_shortcut::framing::{self, PREFIX};
 use hyper::body::Bytes;
 use prost::Message;
-use tokio::time::Instant;
 
-use super::Who;
 use super::requests::Request;
-use crate::api::checks::Checks;
 use crate::api::grpc::check::too_long;
-use crate::caller::Caller;
-use crate::telemetry::Api;
 
 /// Cuts a batch where the brand or campaign changes; on most streams nowhere.
 pub(super) fn by_call(batch: Vec<Request>) -> Vec<Vec<Request>> {
@@ -47,33 +42,25 @@ fn same(a: &str, b: &str) -> bool {
 /// Judges a batch, and writes the answers as they are sent. Its own ids name it in logs if all its requests have the same, as they do on
 /// a caller's stream.
 pub(super) fn judge(
-    checks: Checks,
-    request_id: String,
-    (tenant, session): Who,
+    ticket: &Ticket,
     batch: Vec<Request>,
-) -> impl Future<Output = Bytes> + Send {
+) -> impl Future<Output = Result<Bytes, Rejection>> + Send + use<> {
     let shared = |of: fn(&v1::CheckRequest) -> &String| {
         let first = batch.first().map(|request| request.text(of)).filter(|text| text.len() <= MAX_ID_BYTES)?;
         batch.iter().all(|request| same(request.text(of), first)).then(|| first.to_owned())
     };
     let (call_id, checked_by) = (shared(|r| &r.call_id), shared(|r| &r.checked_by));
     let are_alike = call_id.is_some() && checked_by.is_some();
-    let (call_id, checked_by) = (call_id.unwrap_or_default(), checked_by.unwrap_or_default());
-    let said = |of: fn(&v1::CheckRequest) -> &String| shared(of).filter(|text| !text.is_empty());
-    let asker = Asker { tenant, brand: said(|r| &r.brand), campaign: said(|r| &r.campaign) };
-    let caller = Caller { api: Api::Stream, request_id, call_id, checked_by, asker, key: None }.of(session.as_ref());
+    let context = ticket.context(CallDetails {
+        call_id: call_id.unwrap_or_default(),
+        checked_by: checked_by.unwrap_or_default(),
+        brand: shared(|r| &r.brand).unwrap_or_default(),
+        campaign: shared(|r| &r.campaign).unwrap_or_default(),
+    });
     async move {
-        if let Some(session) = session {
-            // A stream that asks faster than its key may is held up, and not refused.
-            let wait = session.spend(batch.len());
-            if !wait.is_zero() {
-                tokio::time::sleep(wait).await;
-            }
-        }
-        let numbers = batch.iter().map(|request| request.number).collect();
-        let deadline = Instant::now() + checks.deadline();
-        let asked = if are_alike { Vec::new() } else { each_asked(&caller, &batch) };
-        let judged = checks.many(&caller, &asked, numbers, deadline, "stream").await;
+        let context = context?;
+        let ids = if are_alike { Vec::new() } else { each_asked(&context, &batch) };
+        let judged = context.check_streamed(batch.iter().map(|request| request.number).collect(), &ids).await?;
         let together = Preparing::new(judged.revision, answer::moment(judged.checked_at));
         let mut answers = Vec::with_capacity(batch.len() * (PREFIX + WRITTEN));
         for (request, item) in batch.iter().zip(&judged.items) {
@@ -94,17 +81,17 @@ pub(super) fn judge(
                 refused.encode_raw(buffer);
             });
         }
-        answers.into()
+        Ok(answers.into())
     }
 }
 
 /// Who asks about each of the numbers of a batch. An id that is too long is in no record.
-fn each_asked<'a>(caller: &'a Caller, batch: &'a [Request]) -> Vec<Asked<'a>> {
+fn each_asked<'a>(context: &'a RequestContext, batch: &'a [Request]) -> Vec<AuditIds<'a>> {
     let asked = |request: &'a Request| {
         let id = |of: fn(&v1::CheckRequest) -> &String| {
             Some(request.text(of)).filter(|id| id.len() <= MAX_ID_BYTES).unwrap_or("")
         };
-        Asked { call_id: id(|r| &r.call_id), checked_by: id(|r| &r.checked_by), ..caller.asked() }
+        AuditIds { call_id: id(|r| &r.call_id), checked_by: id(|r| &r.checked_by), ..context.audit_ids() }
     };
     batch.iter().filter(|request| request.number.is_ok()).map(asked).collect()
 }

@@ -10,12 +10,11 @@ mod requests;
 #[cfg(test)]
 mod tests;
 
-use dnc_proto::REQUEST_ID_KEY;
 use std::error::Error;
 use std::sync::Arc;
 
-use dnc_core::ids::TenantId;
 use dnc_meta_client::trace::Parent;
+use dnc_pipeline::{Rejection, Ticket};
 use futures::stream::FuturesOrdered;
 use futures::{FutureExt, Stream, StreamExt};
 use hyper::body::{self, Bytes};
@@ -25,16 +24,13 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use tonic::body::Body;
-use tonic::metadata::{GRPC_CONTENT_TYPE, MetadataMap};
+use tonic::metadata::GRPC_CONTENT_TYPE;
 
 use self::answers::{Answers, Batch};
 use self::judge::{by_call, judge};
 use self::requests::Requests;
-use super::tenant;
-use crate::api::checks::Checks;
+use super::status;
 use crate::api::state::State;
-use crate::authentication::Session;
-use crate::caller;
 use crate::options::STREAM_WINDOW;
 
 /// The method's name.
@@ -46,11 +42,8 @@ const ACCEPT_ENCODING: &str = "grpc-accept-encoding";
 /// Not at all.
 const IDENTITY: &str = "identity";
 
-/// For which tenant a stream is, and by whose key.
-type Who = (TenantId, Option<Session>);
-
 /// Answers a call.
-pub fn serve<B>(state: &State, request: Request<B>, parent: Parent) -> Response<Body>
+pub fn serve<B>(state: &State, ticket: &Ticket, request: Request<B>, parent: Parent) -> Response<Body>
 where
     B: body::Body<Data = Bytes, Error: Into<Box<dyn Error + Send + Sync>>> + Send + Unpin + 'static,
 {
@@ -60,29 +53,18 @@ where
         refused.headers_mut().insert(ACCEPT_ENCODING, HeaderValue::from_static(IDENTITY));
         return refused;
     }
-    let session = head.extensions.get::<Session>().cloned();
-    let metadata = MetadataMap::from_headers(head.headers);
-    let request_id = caller::grpc_request_id(&metadata);
-    let tenant = match tenant(state, &metadata) {
-        Ok(tenant) => tenant,
-        Err(why) => return why.into_http(),
-    };
-    let named = HeaderValue::try_from(&request_id);
-    let (checks, stop, requests) = (state.checks.clone(), state.stop.clone(), Requests::new(body));
-    let answers = answers(checks, request_id, (tenant, session), stop, requests, parent);
-    let mut response = Response::new(Body::new(answers));
-    response.headers_mut().insert(CONTENT_TYPE, GRPC_CONTENT_TYPE);
-    if let Ok(request_id) = named {
-        response.headers_mut().insert(REQUEST_ID_KEY, request_id);
+    if let Err(why) = ticket.tenant() {
+        return status(&why).into_http();
     }
+    let mut response =
+        Response::new(Body::new(answers(ticket.clone(), state.stop.clone(), Requests::new(body), parent)));
+    response.headers_mut().insert(CONTENT_TYPE, GRPC_CONTENT_TYPE);
     response
 }
 
 /// Answers the requests of a stream, in their order, until it ends, the caller leaves or the router stops.
 fn answers(
-    checks: Checks,
-    request_id: String,
-    who: Who,
+    ticket: Ticket,
     stop: CancellationToken,
     requests: impl Stream<Item = Result<requests::Request, Status>> + Send + Unpin + 'static,
     parent: Parent,
@@ -92,7 +74,7 @@ fn answers(
     tokio::spawn(parent.around(async move {
         let gone = sender.clone();
         tokio::select! {
-            () = pump(checks, request_id, who, stop, requests, sender) => {}
+            () = pump(ticket, stop, requests, sender) => {}
             () = gone.closed() => {}
         }
     }));
@@ -100,9 +82,7 @@ fn answers(
 }
 
 async fn pump(
-    checks: Checks,
-    request_id: String,
-    who: Who,
+    ticket: Ticket,
     stop: CancellationToken,
     mut requests: impl Stream<Item = Result<requests::Request, Status>> + Send + Unpin,
     sender: mpsc::Sender<Result<Batch, Status>>,
@@ -119,7 +99,9 @@ async fn pump(
             // Answers first: what is done leaves before more is taken in.
             biased;
             Some(batch) = pending.next() => {
-                if sender.send(Ok(batch)).await.is_err() {
+                let batch = Result::<Batch, Rejection>::map_err(batch, |why| status(&why));
+                let is_rejected = batch.is_err();
+                if sender.send(batch).await.is_err() || is_rejected {
                     return;
                 }
             }
@@ -130,8 +112,8 @@ async fn pump(
                 for batch in by_call(batch) {
                     let room = u32::try_from(batch.len()).ok().and_then(|n| window.clone().try_acquire_many_owned(n).ok());
                     let room = room.expect("no more is gathered than has room, and nobody else takes any");
-                    let judged = judge(checks.clone(), request_id.clone(), who.clone(), batch);
-                    pending.push_back(judged.map(|answers| Batch { answers, room }));
+                    let judged = judge(&ticket, batch);
+                    pending.push_back(judged.map(|answers| Ok(Batch { answers: answers?, room })));
                 }
             }
             _ = window.acquire(), if end.is_none() && !has_room => {}

@@ -5,18 +5,20 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use dnc_cluster::testing::{Fake, clear, listed, number};
-use dnc_core::tenant::DEFAULT_TENANT_ID as TENANT;
+use dnc_pipeline::Api;
+use dnc_proto::REQUEST_ID_KEY;
 use dnc_proto::v1;
 use dnc_proto::v1::check_service_client::CheckServiceClient;
 use dnc_shortcut::framing::{self, PREFIX};
 
-use crate::testing::serve;
 use hyper::body::{Body as _, Frame};
 use prost::Message;
 use tonic::Code;
 use tonic::transport::Endpoint;
 
 use super::*;
+use crate::options::Options;
+use crate::testing::{serve, ticket};
 
 fn ask(phone_number: &str, correlation_id: &str) -> Result<requests::Request, Status> {
     let (phone_number, correlation_id) = (phone_number.into(), correlation_id.into());
@@ -27,8 +29,8 @@ fn answers_to(
     fake: &Fake,
     requests: impl Stream<Item = Result<requests::Request, Status>> + Send + Unpin + 'static,
 ) -> Answers {
-    let checks = Checks::new(fake.shared(), Duration::from_secs(1));
-    answers(checks, "r".into(), (TENANT, None), CancellationToken::new(), requests, Parent::default())
+    let ticket = ticket(fake, Options::default(), Api::Stream, None);
+    answers(ticket, CancellationToken::new(), requests, Parent::default())
 }
 
 async fn frame(answers: &mut Answers) -> Option<Frame<Bytes>> {
@@ -119,9 +121,9 @@ async fn an_error_of_the_stream_comes_after_the_answers_before_it() {
 #[tokio::test]
 async fn a_router_that_stops_ends_the_stream() {
     let stop = CancellationToken::new();
-    let checks = Checks::new(Fake::founded().into(), Duration::from_secs(1));
+    let ticket = ticket(&Fake::founded(), Options::default(), Api::Stream, None);
     let requests = futures::stream::pending();
-    let answers = answers(checks, "r".into(), (TENANT, None), stop.clone(), requests, Parent::default());
+    let answers = answers(ticket, stop.clone(), requests, Parent::default());
     stop.cancel();
     assert_eq!(read(answers).await, (vec![], "14".into()));
 }

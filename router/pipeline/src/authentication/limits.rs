@@ -7,7 +7,7 @@ use std::sync::Arc;
 use dnc_core::access::{KeyId, KeyRecord, Rate};
 use dnc_core::ids::TenantId;
 use dnc_core::registry::check_name;
-use dnc_meta_client::Known;
+use dnc_meta_client::CatalogSnapshot;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
@@ -67,7 +67,7 @@ impl Limits {
         Limits { configured, keys: Mutex::default(), tenants: Mutex::default() }
     }
 
-    pub fn of_key(&self, known: &Known, record: &KeyRecord) -> Option<Arc<KeyRates>> {
+    pub fn of_key(&self, known: &CatalogSnapshot, record: &KeyRecord) -> Option<Arc<KeyRates>> {
         let limit = record.numbers_per_s?;
         let mut rates = self.keys.lock();
         // Never more than the catalog has keys.
@@ -76,7 +76,7 @@ impl Limits {
         Some(Arc::clone(rates.entry(record.id).or_insert_with(new)))
     }
 
-    pub fn of_tenant(&self, known: &Known, id: TenantId) -> Option<Arc<Rate>> {
+    pub fn of_tenant(&self, known: &CatalogSnapshot, id: TenantId) -> Option<Arc<Rate>> {
         let named = |name: &str| self.configured.iter().find(|limit| limit.tenant == name);
         let limit = named(&known.view.tenant(id)?.name).or_else(|| named(OTHERS))?.numbers_per_s;
         let mut rates = self.tenants.lock();

@@ -3,15 +3,15 @@
 use std::sync::{Arc, LazyLock, Weak};
 use std::time::{Duration, Instant};
 
-use axum::http::HeaderValue;
 use dnc_clock::now_ms;
 use dnc_cluster::SharedCluster;
 use dnc_core::access::{Principal, Rate};
 use dnc_core::number::PhoneNumber;
 use dnc_core::tenant::DEFAULT_TENANT_ID;
-use dnc_core::verdict::Asker;
+use dnc_core::verdict::CallScope;
+use http::HeaderValue;
 
-use super::Refused;
+use super::AuthError;
 use super::jwt::PublicKey;
 use super::limits::KeyRates;
 
@@ -65,33 +65,33 @@ impl Session {
         &self.seen.name
     }
 
-    pub(super) fn check_tenant(&self, named: Option<&[u8]>) -> Result<(), Refused> {
+    pub(super) fn check_tenant(&self, named: Option<&[u8]>) -> Result<(), AuthError> {
         match (&self.seen.tenant, named) {
-            (Some(own), Some(named)) if own.as_bytes() != named => Err(Refused::OtherTenant),
-            (None, _) if self.seen.principal.tenant.is_some() => Err(Refused::NotYet),
+            (Some(own), Some(named)) if own.as_bytes() != named => Err(AuthError::OtherTenant),
+            (None, _) if self.seen.principal.tenant.is_some() => Err(AuthError::NotYet),
             _ => Ok(()),
         }
     }
 
-    pub(super) fn check_end(&self) -> Result<(), Refused> {
+    pub(super) fn check_end(&self) -> Result<(), AuthError> {
         let End { expires_ms, signed_by } = &self.seen.end;
         let is_over = expires_ms.is_some_and(|end| end <= now_ms())
             || signed_by.as_ref().is_some_and(|key| key.strong_count() == 0);
-        if is_over { Err(Refused::Ended) } else { Ok(()) }
+        if is_over { Err(AuthError::Ended) } else { Ok(()) }
     }
 
     /// Counts a call as one number; what asks about more counts the others by [`Session::spend`].
-    pub(super) fn take_turn(&self, is_check: bool) -> Result<(), Refused> {
+    pub(super) fn take_turn(&self, is_check: bool) -> Result<(), AuthError> {
         let wait = self.wait(is_check);
         if !wait.is_zero() {
-            return Err(Refused::TooFast(wait));
+            return Err(AuthError::TooFast(wait));
         }
         self.rates(is_check).for_each(|rate| rate.spend(1, STARTED.elapsed()));
         Ok(())
     }
 
     /// Counts numbers that are asked about; how long to wait before the next ones, for whoever can.
-    pub fn spend(&self, numbers: usize) -> Duration {
+    pub(crate) fn spend(&self, numbers: usize) -> Duration {
         if !self.seen.is_enforced {
             return Duration::ZERO;
         }
@@ -110,7 +110,7 @@ impl Session {
 
     /// Whether the key is still good by all that this router knows now. Whoever has asked shards before knows of every
     /// revocation that was acknowledged by then.
-    pub fn recheck(&self) -> Result<(), Refused> {
+    pub fn recheck(&self) -> Result<(), AuthError> {
         if !self.seen.is_enforced {
             return Ok(());
         }
@@ -122,24 +122,24 @@ impl Session {
             return self.check_end();
         }
         let is_live = known.catalog.keys.all.get(&key).is_some_and(|record| record.is_live(now_ms()));
-        if is_live { Ok(()) } else { Err(Refused::Ended) }
+        if is_live { Ok(()) } else { Err(AuthError::Ended) }
     }
 
     /// The same for what asks no shard by itself, or changes something: some shards are asked whether there is a newer catalog.
     /// While none of them answers, what this router knows must do.
-    pub async fn confirm(&self) -> Result<(), Refused> {
+    pub(crate) async fn confirm(&self) -> Result<(), AuthError> {
         if self.seen.principal.key.is_some() && self.seen.is_enforced {
             // Of several blocks, and so most likely of several shards.
             let numbers = (0..4).map(|at| PhoneNumber::from_u64(12_015_550_100 + at * 10_000).expect("a number"));
             let numbers: Vec<PhoneNumber> = numbers.collect();
             let deadline = tokio::time::Instant::now() + CONFIRM;
-            self.seen.cluster.check(&numbers, &Asker::tenant(DEFAULT_TENANT_ID), "", deadline).await;
+            self.seen.cluster.check(&numbers, &CallScope::tenant(DEFAULT_TENANT_ID), "", deadline).await;
         }
         self.recheck()
     }
 
     /// Ends when the key does.
-    pub async fn ended(self) -> Refused {
+    pub async fn ended(self) -> AuthError {
         let mut revisions = self.seen.cluster.cache().subscribe();
         loop {
             revisions.borrow_and_update();

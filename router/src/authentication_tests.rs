@@ -1,16 +1,20 @@
-//! Every door, called with every kind of key; what becomes of a key that is revoked; limits.
+//! Every endpoint, called with every kind of key; what becomes of a key that is revoked; limits.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::{Request, Response, StatusCode};
+use dnc_clock::now_ms;
 use dnc_cluster::testing::{Fake, clear, number};
-use dnc_core::access::{KeyId, Role};
+use dnc_core::access::{KeyId, Principal, Role};
 use dnc_core::catalog::Change;
 use dnc_core::tenant::{DEFAULT_TENANT_ID, Terms};
+use dnc_pipeline::jwt::testing::{self as jwt_testing, Signer, set, tokens};
+use dnc_pipeline::jwt::{PublicKeys, Tokens};
+use dnc_pipeline::{Api, AuthError, CallDetails, Mode, Peer, Rejection, RequestHead, Ticket, read_key};
+use dnc_proto::endpoint::{self, Endpoint as Declaration};
 use dnc_proto::v1::check_service_client::CheckServiceClient;
 use dnc_proto::{TENANT_KEY, v1};
 use futures::StreamExt;
@@ -21,17 +25,17 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Status};
 use tower::{Service, ServiceExt};
 
-use super::jwt::testing::{Signer, set, tokens};
-use super::jwt::{PublicKeys, testing as jwt_testing};
-use super::*;
-use crate::api::rest;
+use crate::api::rest::{self, App};
 use crate::api::state::State;
+use crate::options::Options;
 use crate::testing;
 
 /// Calls that are made at a time.
 const AT_ONCE: usize = 64;
 /// A call that has not been refused by then was let in.
 const LET_IN: Duration = Duration::from_secs(2);
+
+const CHECK: &str = "/dnc.v1.CheckService/Check";
 
 /// Who signs tokens.
 static SIGNER: LazyLock<Signer> = LazyLock::new(|| Signer::new("login"));
@@ -57,9 +61,24 @@ fn options(authentication: Mode) -> Options {
     Options { authentication, ..Options::default() }
 }
 
-fn app(fake: &Fake, mode: Mode) -> Router {
-    let state = State::new(fake.shared(), Arc::new(options(mode)), CancellationToken::new());
-    rest::router(state.open_to(None, Some(tokens(&[&SIGNER]))), Arc::new(String::new))
+fn app(fake: &Fake, mode: Mode) -> App {
+    rest::router(state(fake, options(mode)).open_to(None, Some(tokens(&[&SIGNER]))), Arc::new(String::new))
+}
+
+fn state(fake: &Fake, options: Options) -> State {
+    State::new(fake.shared(), Arc::new(options), CancellationToken::new())
+}
+
+fn admit(state: &State, path: &str, key: &str) -> Result<Ticket, Rejection> {
+    let (endpoint, peer, credential) = (endpoint::find("POST", path), &Peer::default(), Some(key.as_bytes()));
+    let (api, request_id) = (Api::Grpc, "r");
+    state.pipeline.admit(RequestHead { api, endpoint, peer, credential, tenant: None, request_id, timeout: None })
+}
+
+/// Uses up a rate limit with a bulk check of 5,000 numbers.
+async fn exhaust(ticket: Ticket) {
+    let context = ticket.context(CallDetails::default()).expect("a context");
+    context.check_packed("numbers", &[12_015_550_100; 5_000]).await.expect("checked");
 }
 
 /// A cluster with a second tenant.
@@ -130,8 +149,8 @@ async fn callers(fake: &Fake) -> Vec<Caller> {
 }
 
 /// What the table says, by itself.
-fn expected(door: Door, caller: &Caller) -> Outcome {
-    let Door::Guarded(access) = door else { return Outcome::LetIn };
+fn expected(endpoint: &Declaration, caller: &Caller) -> Outcome {
+    let Some(access) = dnc_pipeline::required(endpoint) else { return Outcome::LetIn };
     let Some((role, whole)) = caller.holds else { return Outcome::WhoIsIt };
     let may = role.permissions().contains(&access.permission);
     let reaches = whole || access.reach == dnc_core::access::Reach::Tenant;
@@ -163,7 +182,7 @@ async fn by_grpc(mut channel: Channel, path: &str, caller: &Caller) -> Outcome {
     }
 }
 
-async fn by_rest(app: Router, method: &str, route: &str, caller: &Caller) -> Outcome {
+async fn by_rest(app: App, method: &str, route: &str, caller: &Caller) -> Outcome {
     let path = route
         .replace("{phone}", "2015550100")
         .replace("{version}", "1")
@@ -205,7 +224,7 @@ async fn served() -> BTreeSet<(String, String)> {
 }
 
 #[tokio::test]
-async fn every_door_is_in_the_table_and_every_entry_is_a_door() {
+async fn every_served_endpoint_is_declared_and_every_declared_one_is_served() {
     // Served beside what describes itself.
     let others = [
         ("POST", "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo"),
@@ -215,20 +234,21 @@ async fn every_door_is_in_the_table_and_every_entry_is_a_door() {
     ];
     let mut served = served().await;
     served.extend(others.map(|(method, path)| (method.to_owned(), path.to_owned())));
-    let known: BTreeSet<_> = doors::all().map(|(method, path, _)| (method.to_owned(), path.to_owned())).collect();
+    let known: BTreeSet<_> = endpoint::all().map(|it| (it.method.to_owned(), it.path.to_owned())).collect();
     assert_eq!(served.difference(&known).collect::<Vec<_>>(), Vec::<&(String, String)>::new(), "not in the table");
-    assert_eq!(known.difference(&served).collect::<Vec<_>>(), Vec::<&(String, String)>::new(), "no door");
+    assert_eq!(known.difference(&served).collect::<Vec<_>>(), Vec::<&(String, String)>::new(), "not served");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_door_opens_to_those_keys_alone_that_the_table_says() {
+async fn every_endpoint_accepts_exactly_the_keys_that_its_declaration_allows() {
     let fake = cluster();
     let callers = callers(&fake).await;
     let app = app(&fake, Mode::Required);
     let (channel, _stop) = connect(&fake, Mode::Required).await;
-    let calls = doors::all().flat_map(|door| callers.iter().map(move |caller| (door, caller)));
+    let calls = endpoint::all().flat_map(|endpoint| callers.iter().map(move |caller| (endpoint, caller)));
     let wrong: Vec<String> = futures::stream::iter(calls)
-        .map(|((method, path, door), caller)| {
+        .map(|(endpoint, caller)| {
+            let &Declaration { method, path, .. } = endpoint;
             let (channel, app) = (channel.clone(), app.clone());
             async move {
                 let is_grpc = path.split('/').nth(1).is_some_and(|service| service.contains('.'));
@@ -236,7 +256,7 @@ async fn every_door_opens_to_those_keys_alone_that_the_table_says() {
                     true => by_grpc(channel, path, caller).await,
                     false => by_rest(app, method, path, caller).await,
                 };
-                let expected = expected(door, caller);
+                let expected = expected(endpoint, caller);
                 (outcome != expected).then(|| format!("{method} {path} {}: {outcome:?}, not {expected:?}", caller.who))
             }
         })
@@ -357,10 +377,9 @@ async fn the_first_admins_key_is_good_without_the_catalog() {
     let file = tempfile::NamedTempFile::new().expect("a file");
     std::fs::write(file.path(), format!("{}\n", key.expose())).expect("written");
     let read = read_key(file.path()).expect("reads").expect("a key");
-    let authentication = Authentication::new(&options(Mode::Required), Some(read), None, fake.shared());
-    let door = ("GET", "/api/v1/cluster/nodes");
-    let entered = authentication.enter(&Peer::default(), door, Some(key.expose().as_bytes()), Some(b"acme"));
-    assert!(entered.is_ok_and(|session| session.is_some()));
+    let state = state(&fake, options(Mode::Required)).open_to(Some(read), None);
+    let admitted = admit(&state, "/api/v1/cluster/plan", key.expose());
+    assert!(admitted.is_ok_and(|ticket| ticket.session().is_some()));
     std::fs::write(file.path(), "hush-hush").expect("written");
     let why = read_key(file.path()).expect_err("no key").to_string();
     assert!(!why.contains("hush"), "{why}");
@@ -369,33 +388,36 @@ async fn the_first_admins_key_is_good_without_the_catalog() {
 #[tokio::test]
 async fn keys_and_tokens_share_their_tenants_limit_which_holds_up_neither_opt_outs_nor_other_tenants() {
     let fake = cluster();
-    let tenant_limits = ["*=1000000", "acme=1"].map(|text| text.to_owned().try_into().expect("a limit")).to_vec();
+    let tenant_limits = ["*=100", "acme=1"].map(|text| text.to_owned().try_into().expect("a limit")).to_vec();
     let options = Options { tenant_limits, ..options(Mode::Required) };
-    let authentication = Authentication::new(&options, None, Some(tokens(&[&SIGNER])), fake.shared());
-    let enter = |path, key: &str| authentication.enter(&Peer::default(), ("POST", path), Some(key.as_bytes()), None);
+    let state = state(&fake, options).open_to(None, Some(tokens(&[&SIGNER])));
+    let enter = |path, key: &str| admit(&state, path, key);
     let (first, second) = (make(&fake, Role::Telephony, false, 0).await.0, make(&fake, Role::Admin, false, 0).await.0);
-    spend_all(enter(doors::CHECK, &first).expect("let in").as_ref(), 1_000);
+    exhaust(enter(CHECK, &first).expect("let in")).await;
     for key in [first, second, token("telephony", Some("acme"), 3_600_000)] {
-        for check in [doors::CHECK, "/api/v1/dnc/check/bulk", "/api/v1/dnc/registries/{id}/lookup"] {
-            assert!(matches!(enter(check, &key), Err(Refused::TooFast(_))), "{check}");
+        for check in [CHECK, "/api/v1/dnc/check/bulk", "/api/v1/dnc/registries/{id}/lookup"] {
+            assert!(matches!(enter(check, &key), Err(Rejection::Auth(AuthError::TooFast(_)))), "{check}");
         }
         assert!(enter("/api/v1/dnc/suppression", &key).is_ok());
     }
     let other = token("telephony", None, 3_600_000);
-    spend_all(enter(doors::CHECK, &other).expect("another tenant is let in").as_ref(), 1_000_000_000);
-    assert!(matches!(enter(doors::CHECK, &other), Err(Refused::TooFast(_))), "it has the limit of all others");
+    exhaust(enter(CHECK, &other).expect("another tenant is let in")).await;
+    assert!(
+        matches!(enter(CHECK, &other), Err(Rejection::Auth(AuthError::TooFast(_)))),
+        "it has the limit of all others"
+    );
 }
 
 #[tokio::test]
 async fn a_key_that_has_used_its_limit_up_by_checks_still_enters_opt_outs_within_that_limit() {
     let fake = cluster();
-    let authentication = Authentication::new(&options(Mode::Required), None, None, fake.shared());
+    let state = state(&fake, options(Mode::Required));
     let (key, _) = make(&fake, Role::Telephony, false, 1).await;
-    let enter = |path| authentication.enter(&Peer::default(), ("POST", path), Some(key.as_bytes()), None);
-    spend_all(enter(doors::CHECK).expect("let in").as_ref(), 1_000);
-    assert!(matches!(enter(doors::CHECK), Err(Refused::TooFast(_))));
+    let enter = |path| admit(&state, path, &key);
+    exhaust(enter(CHECK).expect("let in")).await;
+    assert!(matches!(enter(CHECK), Err(Rejection::Auth(AuthError::TooFast(_)))));
     assert!(enter("/api/v1/dnc/suppression").is_ok());
-    assert!((0..100).any(|_| matches!(enter("/api/v1/dnc/suppression"), Err(Refused::TooFast(_)))));
+    assert!((0..100).any(|_| matches!(enter("/api/v1/dnc/suppression"), Err(Rejection::Auth(AuthError::TooFast(_))))));
 }
 
 #[tokio::test]

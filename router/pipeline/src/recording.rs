@@ -1,6 +1,6 @@
 //! The record of a check, and what a strict tenant is told without one.
 
-use dnc_audit::{Checked, Recorder, telemetry};
+use dnc_audit::{CheckRecord, Recorder, telemetry};
 use dnc_core::audit::Recording;
 use dnc_core::verdict::Judgement;
 use dnc_read::route::Judgements;
@@ -12,7 +12,7 @@ use tokio::time::Instant;
 pub async fn record(
     recorder: Option<&Recorder>,
     how: Recording,
-    checked: Checked<'_>,
+    checked: CheckRecord<'_>,
     deadline: Instant,
 ) -> Option<Judgements> {
     let recorded = recorder.filter(|_| how != Recording::Off).map(|recorder| (recorder, recorder.checks(&checked)));
@@ -28,7 +28,7 @@ pub async fn record(
     let unknown = Judgements::all(Judgement::unavailable(), checked.numbers.len());
     // The first record may still get there. This one comes after it, and says what the caller was told.
     if let Some(recorder) = recorder {
-        recorder.checks(&Checked { judgements: &unknown, ..checked });
+        recorder.checks(&CheckRecord { judgements: &unknown, ..checked });
     }
     Some(unknown)
 }

@@ -11,6 +11,7 @@ use super::{JwtOptions, PublicKeys, Tokens};
 
 /// The public half of a key that was thrown away, and a token that it signed: ring makes no such keys.
 pub const RSA_KEYS: &str = r#"{"keys":[{"kty":"RSA","use":"sig","alg":"RS256","kid":"rsa","n":"wcgGrZhPXifecum3-FG87gwWe784m1ItJSHsCkUM8y8BY1bHRfVaxp7R8uWtz96QuK2lw4kIG11f_NLYUqrSdYoWkHmYFQMQc9gZcUdg5JqdSOm0iT7U8jUtKzf9SmZh5nzH4I1dcAPkob7WFf5nqGGO50XM0o7bjdc2mNkyzjieCn4CZhdGaXNM5h7a_CQJAFlL7b0lXjbLFYmyn8cnoPSLWHPml5TcQS9oiUZCk1QWPYh9B3mkAxm_wuFU36CXeFEaQIRv6A9ZHezpZqY5UypMkyaVOaBXZYUUuJA9DUXNAGmLKB3foI9tHqeAGlTOdNxfnQg2GV4WCzC3a9KnXw","e":"AQAB"}]}"#;
+/// The token that [`RSA_KEYS`] verifies.
 pub const RSA_TOKEN: &str = "eyJhbGciOiJSUzI1NiIsInR5cCI6IkpXVCIsImtpZCI6InJzYSJ9.eyJpc3MiOiJsb2dpbiIsImF1ZCI6ImRuYyIsInN1YiI6ImFsaWNlIiwiZXhwIjo0MTAyNDQ0ODAwLCJkbmNfcm9sZSI6InJlYWRlciJ9.DjPm_MhCU_cePgDreAn4Dk1c0X-G2fsRJu4PrsQMvLYGrmgWMoWELXZyJmdjK-7olDvHf-zHrdQCi_7EidPhlZtQ7ludgqfZjutaRhkj2Xyx7213pauD5FIXJdhrRpB0nXA8oVvwSXS2Veg6dt76v_CGWJA_crN10PDOll66cA-lBQoj97wiE-xXL31RpbmNm9h8KMbf2LAUVUGaKE7o-jqo_nVzCcp2xO8OsOyScvPRu07p5i4Sc61JfgOkVTJUsjuv6FjvM9SIVm4K8YzvSF8UpILPN1PX9ERUgIs9X1Yzz7SIEAlb_ap8qMMz_UKEqAKk1ZpQZ9N_mFvPoU6QtQ";
 
 /// A login service with one key.

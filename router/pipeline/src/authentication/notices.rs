@@ -5,12 +5,11 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
 use dnc_core::ids::TenantId;
-use dnc_meta_client::Known;
+use dnc_meta_client::CatalogSnapshot;
 use parking_lot::Mutex;
 use tracing::warn;
 
-use super::Refused;
-use crate::caller;
+use super::AuthError;
 
 /// How often one caller is named.
 const PAUSE: Duration = Duration::from_secs(600);
@@ -28,8 +27,8 @@ pub struct Notices(Mutex<HashMap<Named, Instant>>);
 
 impl Notices {
     /// Names a caller, unless that was done a moment ago.
-    pub fn tell(&self, known: &Known, tenant: Option<&[u8]>, address: Option<SocketAddr>, why: Refused) {
-        let tenant = caller::tenant(known, tenant).ok();
+    pub fn tell(&self, known: &CatalogSnapshot, tenant: Option<&[u8]>, address: Option<SocketAddr>, why: AuthError) {
+        let tenant = crate::tenant(known, tenant).ok();
         let address = address.map(|address| address.ip());
         let mut named = self.0.lock();
         if named.get(&(tenant, address)).is_some_and(|at| at.elapsed() < PAUSE) {

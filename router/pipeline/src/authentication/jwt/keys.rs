@@ -99,7 +99,7 @@ impl PublicKeys {
     }
 
     /// None, wherever they will come from.
-    #[cfg(test)]
+    #[cfg(any(test, feature = "testing"))]
     pub fn none() -> Self {
         Self::of(Source::File(PathBuf::new()))
     }

@@ -7,7 +7,7 @@
 mod claims;
 mod keys;
 mod signature;
-#[cfg(test)]
+#[cfg(any(test, feature = "testing"))]
 pub mod testing;
 
 use std::sync::{Arc, Weak};

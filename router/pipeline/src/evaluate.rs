@@ -1,0 +1,200 @@
+//! The stages that every number passes: lookup and verdict, policies, audit log, events and counters.
+
+use std::sync::Arc;
+
+use dnc_audit::AuditIds;
+use dnc_core::audit::Recording;
+use dnc_core::counts::Counts;
+use dnc_core::log_key::LogKey;
+use dnc_core::number::{NumberError, PhoneNumber};
+use dnc_core::privacy::{log_key, masked};
+use dnc_core::verdict::{Cause, Judgement, Verdict};
+use dnc_meta_client::CatalogSnapshot;
+use dnc_read::answer::Answer;
+use dnc_read::route::{CheckResults, Judgements};
+use jiff::Timestamp;
+use tokio::time::Instant;
+use tracing::{Instrument, Level, Span, debug};
+
+use crate::telemetry::Tally;
+use crate::{CheckKind, PolicyInput, RequestContext, policy, recording};
+
+/// The log target of checks. Operators have it in `DNC_LOG`, so it does not follow this module's path.
+const TARGET: &str = "dnc_router::api::checks";
+
+/// Numbers that are looked up together, for one tenant, brand and campaign.
+#[derive(Clone, Copy)]
+pub(crate) struct Lookup<'a> {
+    pub kind: CheckKind,
+    pub numbers: &'a [PhoneNumber],
+    /// The inputs of the same request that are not phone numbers.
+    pub invalid: &'a [NumberError],
+    /// One for each number, or none if the context's ids apply to all.
+    pub ids: &'a [AuditIds<'a>],
+    pub deadline: Instant,
+    /// If set, the lookup ends at this time. Numbers that are still unavailable will be retried, and are not recorded or counted yet.
+    pub retry_at: Option<Instant>,
+}
+
+/// The result of a [`Lookup`].
+pub(crate) struct Evaluation {
+    pub revision: u64,
+    pub checked_at: Timestamp,
+    /// Exactly one for each number.
+    pub judgements: Judgements,
+}
+
+/// Whether checks get spans: with tracing on, or at log level `debug`.
+pub(crate) fn is_traced() -> bool {
+    tracing::span_enabled!(target: TARGET, Level::DEBUG)
+}
+
+/// Takes numbers through all stages. Never fails: a number without a result is UNKNOWN.
+pub(crate) async fn evaluate(context: &RequestContext, lookup: Lookup<'_>) -> Evaluation {
+    let (started, known) = (Instant::now(), context.stages().cluster.known());
+    let key = log_key(&known.catalog);
+    let span = span(context, lookup.kind, key);
+    let mut checked = look_up(context, &lookup, &known).instrument(span.clone()).await;
+    apply_policies(context, &lookup, &mut checked);
+    let evaluation = record(context, &lookup, &known, checked, started).await;
+    publish(context, &lookup, &known, &evaluation);
+    count(context, &lookup, &evaluation.judgements, started);
+    if let Some(key) = key.filter(|_| tracing::enabled!(target: TARGET, Level::DEBUG)) {
+        span.in_scope(|| log(&lookup, &evaluation, key));
+    }
+    evaluation
+}
+
+/// Ids can contain phone numbers, so they are masked. The level is `debug` because writing the fields costs more than most checks.
+fn span(context: &RequestContext, kind: CheckKind, key: Option<LogKey>) -> Span {
+    tracing::debug_span!(
+        target: TARGET,
+        "check",
+        kind = kind.as_str(),
+        api = context.ticket.0.api.as_str(),
+        request_id = &*masked(context.ticket.request_id(), key),
+        call_id = &*masked(context.call_id(), key),
+        checked_by = &*masked(context.audit_ids().checked_by, key),
+    )
+}
+
+async fn look_up(context: &RequestContext, lookup: &Lookup<'_>, known: &CatalogSnapshot) -> CheckResults {
+    if lookup.numbers.is_empty() {
+        return CheckResults { view: Arc::clone(&known.view), judgements: Judgements::default() };
+    }
+    let request_id = masked(context.ticket.request_id(), log_key(&known.catalog));
+    let until = lookup.retry_at.unwrap_or(lookup.deadline);
+    let mut checked = context.stages().cluster.check(lookup.numbers, &context.scope, &request_id, until).await;
+    if checked.judgements.len() != lookup.numbers.len() {
+        checked.judgements = Judgements::all(Judgement::unavailable(), lookup.numbers.len());
+    }
+    checked
+}
+
+fn apply_policies(context: &RequestContext, lookup: &Lookup<'_>, checked: &mut CheckResults) {
+    let policies = &context.stages().policies;
+    if !policies.is_empty() {
+        let input =
+            PolicyInput { view: &checked.view, scope: &context.scope, kind: lookup.kind, now: dnc_clock::now() };
+        checked.judgements.withhold(|at| policy::objection(policies, lookup.numbers[at], &input));
+    }
+}
+
+/// Writes the audit record. A strict tenant gets UNKNOWN unless the record is replicated by the deadline.
+async fn record(
+    context: &RequestContext,
+    lookup: &Lookup<'_>,
+    known: &CatalogSnapshot,
+    checked: CheckResults,
+    started: Instant,
+) -> Evaluation {
+    let CheckResults { view, mut judgements } = checked;
+    let checked_at = dnc_clock::timestamp();
+    // By the view that gave the verdict: once a switch to strict is acknowledged, no router misses it.
+    let how = view.tenant(context.scope.tenant).map_or(Recording::Off, |tenant| tenant.audit.recording);
+    let recorder = Some(context.stages().outputs.audit.recorder()).filter(|_| known.catalog.audit.log.is_some());
+    if !lookup.numbers.is_empty() && (recorder.is_some() || how == Recording::Strict) {
+        let own_ids = [context.audit_ids()];
+        let record = dnc_audit::CheckRecord {
+            asker: &context.scope,
+            asked: if lookup.ids.is_empty() { &own_ids } else { lookup.ids },
+            api: context.ticket.0.api.as_str(),
+            numbers: lookup.numbers,
+            judgements: &judgements,
+            asks_again: lookup.retry_at.is_some(),
+            revision: view.revision,
+            at_ms: checked_at.as_millisecond().unsigned_abs(),
+            micros: u32::try_from(started.elapsed().as_micros()).unwrap_or(u32::MAX),
+        };
+        if let Some(instead) = recording::record(recorder, how, record, lookup.deadline).await {
+            judgements = instead;
+        }
+    }
+    Evaluation { revision: view.revision, checked_at, judgements }
+}
+
+/// Sends check events to subscribers, if there are any.
+fn publish(context: &RequestContext, lookup: &Lookup<'_>, known: &CatalogSnapshot, evaluation: &Evaluation) {
+    let taps = &context.stages().outputs.taps;
+    if !taps.any() || lookup.numbers.is_empty() {
+        return;
+    }
+    let call_id = |at: usize| lookup.ids.get(at).map_or(context.call_id(), |ids| ids.call_id);
+    let event = |at| Some((lookup.numbers[at], evaluation.judgements.get(at)?.judgement(), call_id(at)));
+    let events = (0..lookup.numbers.len()).filter_map(event);
+    let events = events.filter(|(_, judgement, _)| Lookup::is_final(lookup.retry_at, judgement.verdict));
+    let count = if lookup.retry_at.is_none() { lookup.numbers.len() } else { events.clone().count() };
+    let at_ms = evaluation.checked_at.as_millisecond().unsigned_abs();
+    taps.tell(context.scope.tenant, count, events, at_ms, &known.catalog);
+}
+
+/// Updates the metrics and the counters for reports.
+fn count(context: &RequestContext, lookup: &Lookup<'_>, judgements: &Judgements, started: Instant) {
+    let took = started.elapsed();
+    let mut numbers = vec![0; judgements.distinct().len()];
+    judgements.places().for_each(|place| numbers[place] += 1);
+    let (mut tally, mut counts) = (Tally::default(), Counts::default());
+    for (shared, numbers) in judgements.distinct().iter().zip(numbers) {
+        if numbers > 0 && Lookup::is_final(lookup.retry_at, shared.verdict()) {
+            tally.add(Some(shared.verdict()), numbers);
+            counts.judged(shared.judgement(), numbers);
+        }
+    }
+    counts.errors = lookup.invalid.len() as u64;
+    counts.requests = if lookup.kind == CheckKind::Single { counts.checks } else { 1 };
+    counts.micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX).saturating_mul(counts.requests);
+    tally.add(None, counts.errors);
+    tally.count(context.ticket.0.api, took, counts.requests);
+    context.stages().outputs.counters.add(context.scope.tenant, &counts);
+}
+
+/// Logs each result. Numbers appear only as their HMAC.
+fn log(lookup: &Lookup<'_>, evaluation: &Evaluation, key: LogKey) {
+    for (at, number) in lookup.numbers.iter().enumerate() {
+        let verdict = evaluation.answer(at, *number).verdict();
+        debug!(target: TARGET, number = key.of(*number), %verdict, revision = evaluation.revision, "checked");
+    }
+    for error in lookup.invalid {
+        debug!(target: TARGET, %error, "not a number");
+    }
+}
+
+// === impl Lookup ===
+
+impl Lookup<'_> {
+    /// Whether a verdict goes to the client, as opposed to being retried.
+    pub fn is_final(retry_at: Option<Instant>, verdict: Verdict) -> bool {
+        retry_at.is_none() || verdict != Verdict::Unknown(Cause::Unavailable)
+    }
+}
+
+// === impl Evaluation ===
+
+impl Evaluation {
+    /// The result for the number at a position of the lookup.
+    #[inline]
+    pub fn answer(&self, at: usize, number: PhoneNumber) -> Answer {
+        let judged = Arc::clone(self.judgements.get(at).expect("each number has a judgement"));
+        Answer { number, judged, revision: self.revision, checked_at: self.checked_at }
+    }
+}

@@ -1,0 +1,142 @@
+//! The check pipeline: the only path from an API to a verdict.
+//!
+//! ```text
+//! Pipeline::admit    authentication, rate limits, admission          -> Ticket
+//! Ticket::context    tenant, brand, campaign, ids, deadline          -> RequestContext
+//! RequestContext     batching -> lookup -> verdict -> policies -> audit log, events, counters
+//! ```
+//!
+//! An API is an adapter: it parses its wire format, calls these three steps, and encodes the result. It cannot check a number without
+//! a [`Ticket`], so every API has the same keys, limits, policies and audit records. Requests other than checks take the first step too.
+//!
+//! Start at [`Pipeline::admit`], then read [`RequestContext`].
+
+mod admission;
+mod authentication;
+mod batch;
+mod context;
+mod evaluate;
+mod gate;
+mod policy;
+mod recording;
+mod request;
+pub mod telemetry;
+#[cfg(test)]
+mod tests;
+mod ticket;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use dnc_audit::Audit;
+use dnc_cluster::SharedCluster;
+use dnc_cluster::counting::CheckCounters;
+use dnc_core::access::{ApiKey, Principal};
+use dnc_events::{Taps, Violations};
+use tokio::sync::OwnedSemaphorePermit;
+
+use self::admission::Admission;
+pub use self::admission::Overloaded;
+use self::authentication::Authentication;
+pub use self::authentication::{
+    AuthError, BadAdminKey, Mode, Peer, Session, TenantLimit, bearer, jwt, read_key, required,
+};
+use self::batch::Batcher;
+pub use self::context::{BulkResult, CallDetails, PackedResult, RequestContext};
+pub use self::gate::GateDecision;
+pub use self::policy::{CheckKind, Policy, PolicyInput};
+pub use self::request::{Api, Rejection, RequestHead, UnknownTenant, request_id, tenant};
+pub use self::ticket::{Ticket, budget};
+
+/// The pipeline of one router. Clones share it.
+#[derive(Clone)]
+pub struct Pipeline(Arc<Stages>);
+
+/// Limits, from the router's settings.
+#[derive(Clone, Debug)]
+pub struct Limits {
+    /// The time for a check, unless the client asks for less.
+    pub deadline: Duration,
+    /// Concurrent requests, over all APIs.
+    pub max_in_flight: usize,
+    /// Open connections, over all APIs.
+    pub max_connections: usize,
+    /// Numbers in one bulk check over gRPC.
+    pub max_bulk_grpc: usize,
+    /// Numbers in one bulk check over REST.
+    pub max_bulk_rest: usize,
+}
+
+/// How clients are authenticated.
+#[derive(Default)]
+pub struct AuthSettings {
+    /// Whether a key is required.
+    pub mode: Mode,
+    /// A cluster admin's key that is valid without the catalog.
+    pub admin_key: Option<ApiKey>,
+    /// The JWT verifier, if tokens are accepted.
+    pub tokens: Option<jwt::Tokens>,
+    /// Rate limits by tenant.
+    pub tenant_limits: Vec<TenantLimit>,
+}
+
+/// The destinations of a check's results.
+#[derive(Clone)]
+pub struct Outputs {
+    /// The audit log.
+    pub audit: Audit,
+    /// Subscribers to check events.
+    pub taps: Taps,
+    /// Violation events from the gate.
+    pub violations: Violations,
+    /// Counters for reports.
+    pub counters: CheckCounters,
+}
+
+struct Stages {
+    cluster: SharedCluster,
+    limits: Limits,
+    authentication: Authentication,
+    admission: Admission,
+    batcher: Batcher,
+    policies: Vec<Box<dyn Policy>>,
+    outputs: Outputs,
+}
+
+// === impl Pipeline ===
+
+impl Pipeline {
+    /// A pipeline over a cluster. Policies run in the given order.
+    pub fn new(
+        cluster: SharedCluster,
+        limits: Limits,
+        auth: AuthSettings,
+        policies: Vec<Box<dyn Policy>>,
+        outputs: Outputs,
+    ) -> Self {
+        Self(Arc::new(Stages {
+            authentication: Authentication::new(auth, cluster.clone()),
+            admission: Admission::new(&limits),
+            batcher: Batcher::default(),
+            cluster,
+            limits,
+            policies,
+            outputs,
+        }))
+    }
+
+    /// Authenticates a request, charges it to its rate limits, and reserves an admission slot for it.
+    pub fn admit(&self, head: RequestHead<'_>) -> Result<Ticket, Rejection> {
+        Ticket::issue(&self.0, head)
+    }
+
+    /// Reserves a slot for a connection, unless the router has its maximum.
+    pub fn admit_connection(&self) -> Option<OwnedSemaphorePermit> {
+        self.0.admission.connection()
+    }
+
+    /// The client's identity. Where no key is required, every client is an admin.
+    pub fn principal(&self, session: Option<&Session>) -> Result<Principal, AuthError> {
+        self.0.authentication.principal(session)
+    }
+}

@@ -1,0 +1,161 @@
+//! What an adapter knows about a request before it reads the body, and why a request can be rejected.
+
+use std::time::Duration;
+
+use dnc_core::failure::{Failure, Invalid, Kind, MAX_ID_BYTES};
+use dnc_core::ids::TenantId;
+use dnc_core::tenant::{DEFAULT_TENANT, DEFAULT_TENANT_ID};
+use dnc_meta_client::CatalogSnapshot;
+use dnc_proto::endpoint::Endpoint;
+use uuid::Uuid;
+
+use crate::{AuthError, Overloaded, Peer};
+
+/// The API that received a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Api {
+    /// Unary gRPC.
+    Grpc,
+    /// A gRPC stream of checks.
+    Stream,
+    /// REST.
+    Rest,
+}
+
+/// The headers of a request, in any API. Byte fields are exactly as the client sent them.
+pub struct RequestHead<'a> {
+    /// The API.
+    pub api: Api,
+    /// The endpoint. An undeclared one is closed when authentication is required.
+    pub endpoint: Option<&'a Endpoint>,
+    /// The connection.
+    pub peer: &'a Peer,
+    /// The API key or JWT.
+    pub credential: Option<&'a [u8]>,
+    /// The tenant's name.
+    pub tenant: Option<&'a [u8]>,
+    /// The result of [`request_id`].
+    pub request_id: &'a str,
+    /// How long the client waits.
+    pub timeout: Option<Duration>,
+}
+
+/// Why the pipeline gave no result.
+#[derive(Debug, thiserror::Error)]
+pub enum Rejection {
+    /// The key is missing, invalid, revoked or over its rate limit, or lacks the permission.
+    #[error(transparent)]
+    Auth(#[from] AuthError),
+    /// No admission slot is free.
+    #[error(transparent)]
+    Overloaded(#[from] Overloaded),
+    /// The tenant is unknown.
+    #[error(transparent)]
+    Tenant(#[from] UnknownTenant),
+    /// A field is invalid.
+    #[error(transparent)]
+    Invalid(#[from] Invalid),
+}
+
+/// A tenant's name that no tenant has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum UnknownTenant {
+    /// There is none.
+    #[error("there is no tenant of this name")]
+    Nobody,
+    /// This router cannot say.
+    #[error("this router does not know the tenants yet")]
+    NotYet,
+}
+
+// === impl Failure for UnknownTenant ===
+
+impl Failure for UnknownTenant {
+    fn kind(&self) -> Kind {
+        match self {
+            UnknownTenant::Nobody => Kind::NotFound,
+            UnknownTenant::NotYet => Kind::Unavailable,
+        }
+    }
+}
+
+// === impl Failure for Rejection ===
+
+impl Rejection {
+    fn cause(&self) -> &dyn Failure {
+        match self {
+            Self::Auth(why) => why,
+            Self::Overloaded(why) => why,
+            Self::Tenant(why) => why,
+            Self::Invalid(why) => why,
+        }
+    }
+}
+
+impl Failure for Rejection {
+    fn kind(&self) -> Kind {
+        self.cause().kind()
+    }
+
+    fn retry_after(&self) -> Option<Duration> {
+        self.cause().retry_after()
+    }
+
+    fn invalid(&self) -> Option<&Invalid> {
+        self.cause().invalid()
+    }
+}
+
+// === impl Api ===
+
+impl Api {
+    /// The word for it in metrics and logs.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Api::Grpc => "grpc",
+            Api::Stream => "stream",
+            Api::Rest => "rest",
+        }
+    }
+}
+
+/// The tenant that a request names in its metadata or headers; the default one if it names none.
+pub fn tenant(known: &CatalogSnapshot, given: Option<&[u8]>) -> Result<TenantId, UnknownTenant> {
+    let name = match given {
+        None => DEFAULT_TENANT,
+        Some(name) => std::str::from_utf8(name).map_err(|_| UnknownTenant::Nobody)?,
+    };
+    if name == DEFAULT_TENANT {
+        // There from the founding on: a router that does not know the catalog yet says so in its answer.
+        return Ok(DEFAULT_TENANT_ID);
+    }
+    let found = known.view.tenant_named(name).map(|tenant| tenant.id);
+    found.ok_or(if known.catalog.founding.is_some() { UnknownTenant::Nobody } else { UnknownTenant::NotYet })
+}
+
+/// The request's own id if it is printable and not too long, else a new one.
+pub fn request_id(given: Option<&[u8]>) -> String {
+    given
+        .filter(|id| (1..=MAX_ID_BYTES).contains(&id.len()))
+        .filter(|id| id.iter().all(u8::is_ascii_graphic))
+        .and_then(|id| std::str::from_utf8(id).ok())
+        .map_or_else(|| Uuid::now_v7().to_string(), str::to_owned)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_request_id_is_taken_if_it_is_printable_and_short_and_made_otherwise() {
+        assert_eq!(request_id(Some(b"abc-1")), "abc-1");
+        let longest = "x".repeat(MAX_ID_BYTES);
+        assert_eq!(request_id(Some(longest.as_bytes())), longest);
+        let too_long = "x".repeat(MAX_ID_BYTES + 1);
+        for bad in [&b""[..], b"a b", b"a\n", "é".as_bytes(), too_long.as_bytes()] {
+            let made = request_id(Some(bad));
+            assert_eq!(Uuid::parse_str(&made).expect("a UUID").get_version_num(), 7);
+        }
+        assert_ne!(request_id(None), request_id(None));
+    }
+}

@@ -1,0 +1,242 @@
+//! The pipeline over an in-memory cluster.
+
+use dnc_audit::AuditOptions;
+use dnc_cluster::testing::{Fake, Written, clear, listed, number};
+use dnc_core::audit::{self, Recording};
+use dnc_core::catalog::Change;
+use dnc_core::failure::{Failure, MAX_ID_BYTES};
+use dnc_core::number::{NumberError, PhoneNumber};
+use dnc_core::tenant::DEFAULT_TENANT_ID;
+use dnc_core::verdict::{Cause, Verdict};
+use dnc_proto::endpoint;
+use futures::StreamExt;
+use futures::future::join_all;
+use futures::stream::FuturesUnordered;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use super::*;
+
+const CLEAR: &str = "2015550101";
+const LISTED: &str = "2015550100";
+/// A number whose shard does not respond.
+const SILENT: &str = "2015550199";
+const UNAVAILABLE: Verdict = Verdict::Unknown(Cause::Unavailable);
+const CHECK: &str = "/dnc.v1.CheckService/Check";
+
+/// Objects to every odd number.
+struct OddNumbers;
+
+impl Policy for OddNumbers {
+    fn objection(&self, number: PhoneNumber, _: &PolicyInput<'_>) -> Option<Cause> {
+        (number.to_u64() % 2 == 1).then_some(Cause::Restored)
+    }
+}
+
+fn cluster() -> Fake {
+    let fake = Fake::upgraded();
+    fake.judge(number(LISTED), listed("federal"));
+    fake.judge(number(CLEAR), clear("federal"));
+    fake
+}
+
+fn pipeline_with(fake: &Fake, policies: Vec<Box<dyn Policy>>) -> Pipeline {
+    let deadline = Duration::from_secs(60);
+    let limits = Limits { deadline, max_in_flight: 8, max_connections: 1, max_bulk_grpc: 10, max_bulk_rest: 10 };
+    let outputs = Outputs {
+        audit: Audit::new(fake.shared(), &AuditOptions::default(), CancellationToken::new()),
+        taps: Taps::default(),
+        violations: Violations::new(fake.shared()),
+        counters: CheckCounters::default(),
+    };
+    Pipeline::new(fake.shared(), limits, AuthSettings::default(), policies, outputs)
+}
+
+fn pipeline(fake: &Fake) -> Pipeline {
+    pipeline_with(fake, Vec::new())
+}
+
+fn admit(pipeline: &Pipeline, path: &str, timeout: Option<Duration>) -> Result<Ticket, Rejection> {
+    let (endpoint, peer) = (endpoint::find("POST", path), &Peer::default());
+    pipeline.admit(RequestHead {
+        api: Api::Grpc,
+        endpoint,
+        peer,
+        credential: None,
+        tenant: None,
+        request_id: "r",
+        timeout,
+    })
+}
+
+fn context_with(pipeline: &Pipeline, brand: &str, timeout: Option<Duration>) -> RequestContext {
+    let call = CallDetails { brand: brand.into(), ..CallDetails::default() };
+    admit(pipeline, CHECK, timeout).expect("admitted").context(call).expect("valid")
+}
+
+fn context(pipeline: &Pipeline) -> RequestContext {
+    context_with(pipeline, "", None)
+}
+
+async fn verdict(context: RequestContext, text: &str) -> Verdict {
+    context.check(number(text)).await.expect("checked").verdict()
+}
+
+async fn bulk(pipeline: &Pipeline, texts: &[&str]) -> Vec<Result<Verdict, NumberError>> {
+    let result = context(pipeline).check_bulk("items", texts.iter().copied()).await.expect("checked");
+    result.items.into_iter().map(|item| item.map(|answer| answer.verdict())).collect()
+}
+
+async fn packed(context: RequestContext, text: &str) -> Verdict {
+    let result = context.check_packed("numbers", &[number(text).to_u64()]).await.expect("checked");
+    result.judgements.get(0).expect("one").verdict()
+}
+
+#[tokio::test]
+async fn concurrent_single_checks_share_one_lookup_and_each_gets_its_own_verdict() {
+    let fake = cluster();
+    let pipeline = pipeline(&fake);
+    let verdicts = join_all([CLEAR, LISTED, LISTED].map(|text| verdict(context(&pipeline), text))).await;
+    assert_eq!(verdicts, [Verdict::Clear, Verdict::Listed, Verdict::Listed]);
+    assert_eq!(fake.asked(), [[CLEAR, LISTED, LISTED].map(number)]);
+}
+
+#[tokio::test]
+async fn checks_with_another_brand_or_a_much_shorter_timeout_get_their_own_lookup() {
+    let fake = cluster();
+    let pipeline = pipeline(&fake);
+    let calls = [("", None), ("acme", None), ("", Some(9_000_000)), ("", Some(8_999_000))];
+    let contexts = calls.map(|(brand, micros)| context_with(&pipeline, brand, micros.map(Duration::from_micros)));
+    join_all(contexts.map(|context| verdict(context, CLEAR))).await;
+    let mut sizes: Vec<usize> = fake.asked().iter().map(Vec::len).collect();
+    sizes.sort_unstable();
+    assert_eq!(sizes, [1, 1, 2]);
+}
+
+#[tokio::test]
+async fn only_unavailable_numbers_of_a_batch_are_retried_and_each_check_is_counted_once() {
+    let fake = cluster();
+    let pipeline = pipeline(&fake);
+    let checks: FuturesUnordered<_> =
+        [SILENT, CLEAR, SILENT].map(|text| verdict(context(&pipeline), text)).into_iter().collect();
+    let verdicts: Vec<Verdict> = checks.collect().await;
+    assert_eq!(verdicts, [Verdict::Clear, UNAVAILABLE, UNAVAILABLE]);
+    let lookups = fake.asked();
+    assert!(lookups.len() > 1 && lookups[1..].iter().all(|retry| *retry == [number(SILENT); 2]), "{lookups:?}");
+
+    bulk(&pipeline, &[LISTED, LISTED, ""]).await;
+    assert!(pipeline.0.outputs.counters.write(&fake.shared(), Instant::now() + Duration::from_secs(9)).await);
+    let (tenant, _, counts) = fake.counted().remove(0);
+    assert_eq!(tenant, DEFAULT_TENANT_ID);
+    assert_eq!((counts.checks, counts.listed, counts.errors, counts.requests), (5, 2, 1, 4));
+    assert_eq!((counts.reasons.values().sum::<u64>(), counts.unknown.values().sum::<u64>()), (2, 2));
+}
+
+#[tokio::test]
+async fn a_client_that_disconnects_does_not_cancel_the_checks_batched_with_it() {
+    let pipeline = pipeline(&cluster());
+    let mut first = Box::pin(verdict(context(&pipeline), LISTED));
+    assert!(futures::poll!(&mut first).is_pending());
+    drop(first);
+    assert_eq!(verdict(context(&pipeline), CLEAR).await, Verdict::Clear);
+}
+
+#[tokio::test]
+async fn a_bulk_check_keeps_order_duplicates_and_invalid_inputs() {
+    let fake = cluster();
+    let (clear, listed) = (Ok(Verdict::Clear), Ok(Verdict::Listed));
+    let verdicts = bulk(&pipeline(&fake), &[CLEAR, LISTED, "", CLEAR, LISTED]).await;
+    assert_eq!(verdicts, [clear, listed, Err(NumberError::Empty), clear, listed]);
+    assert_eq!(fake.asked(), [[CLEAR, LISTED, CLEAR, LISTED].map(number)]);
+}
+
+#[tokio::test]
+async fn a_bulk_check_without_a_valid_number_makes_no_lookup() {
+    let fake = cluster();
+    assert_eq!(bulk(&pipeline(&fake), &[""]).await, [Err(NumberError::Empty)]);
+    assert!(fake.asked().is_empty());
+}
+
+#[tokio::test]
+async fn a_number_without_a_result_is_unknown() {
+    let fake = cluster();
+    fake.lose_judgements();
+    assert_eq!(verdict(context(&pipeline(&fake)), CLEAR).await, UNAVAILABLE);
+}
+
+#[tokio::test]
+async fn a_policy_turns_clear_into_unknown_in_every_kind_of_check_and_changes_nothing_else() {
+    let fake = cluster();
+    let (even_clear, odd_listed) = ("2015550102", "2015550103");
+    fake.judge(number(even_clear), clear("federal"));
+    fake.judge(number(odd_listed), listed("federal"));
+    let pipeline = pipeline_with(&fake, vec![Box::new(OddNumbers)]);
+    let texts = [CLEAR, even_clear, odd_listed, SILENT];
+    let expected = [Verdict::Unknown(Cause::Restored), Verdict::Clear, Verdict::Listed, UNAVAILABLE];
+    assert_eq!(bulk(&pipeline, &texts).await, expected.map(Ok));
+    for (text, expected) in texts.into_iter().zip(expected) {
+        assert_eq!(verdict(context(&pipeline), text).await, expected);
+        assert_eq!(packed(context(&pipeline), text).await, expected);
+        let streamed = context(&pipeline).check_streamed(vec![Ok(number(text))], &[]).await.expect("checked");
+        assert_eq!(streamed.items[0].as_ref().map(|answer| answer.verdict()), Ok(expected));
+        let decision = context(&pipeline).gate(number(text)).await.expect("checked");
+        assert_eq!((decision.passes, decision.answer.verdict()), (expected == Verdict::Clear, expected));
+    }
+}
+
+#[tokio::test]
+async fn a_strict_tenant_gets_clear_only_after_the_record_is_replicated() {
+    let fake = cluster();
+    fake.change(Change::OpenAudit { key: "k".into() });
+    let pipeline = pipeline(&fake);
+    tokio::spawn(pipeline.0.outputs.audit.recorder().clone().run());
+    let verdicts = async |millis| {
+        let context = || context_with(&pipeline, "", Some(Duration::from_millis(millis)));
+        let (one, other) = tokio::join!(verdict(context(), CLEAR), verdict(context(), CLEAR));
+        [one, other, packed(context(), CLEAR).await]
+    };
+    fake.answer_writes(Written::Fail);
+    assert_eq!(verdicts(100).await, [Verdict::Clear; 3], "best effort does not wait");
+    let policy = audit::Policy { recording: Recording::Strict, ..audit::Policy::default() };
+    fake.change(Change::SetAuditPolicy { tenant: DEFAULT_TENANT_ID, edition: 1, policy });
+    assert_eq!(verdicts(100).await, [UNAVAILABLE; 3]);
+    fake.answer_writes(Written::Well);
+    assert_eq!(verdicts(30_000).await, [Verdict::Clear; 3]);
+    fake.change(Change::CloseAudit);
+    assert_eq!(verdicts(30_000).await, [UNAVAILABLE; 3]);
+}
+
+#[tokio::test]
+async fn requests_beyond_the_limit_are_rejected_with_a_retry_time_but_probes_are_not() {
+    let pipeline = pipeline(&cluster());
+    let tickets: Vec<Ticket> = (0..8).map(|_| admit(&pipeline, CHECK, None).expect("admitted")).collect();
+    let wait = admit(&pipeline, CHECK, None).err().and_then(|why| why.retry_after()).expect("rejected");
+    assert!((10..=1_000).contains(&wait.as_millis()), "{wait:?}");
+    assert!(admit(&pipeline, "/grpc.health.v1.Health/Check", None).is_ok());
+    drop(tickets);
+    assert!(admit(&pipeline, CHECK, None).is_ok());
+}
+
+#[tokio::test]
+async fn connections_have_their_own_limit() {
+    let pipeline = pipeline(&cluster());
+    let slot = pipeline.admit_connection().expect("free");
+    assert!(pipeline.admit_connection().is_none() && admit(&pipeline, CHECK, None).is_ok());
+    drop(slot);
+    assert!(pipeline.admit_connection().is_some());
+}
+
+#[tokio::test]
+async fn a_field_that_is_too_long_is_rejected_by_name() {
+    let ticket = admit(&pipeline(&cluster()), CHECK, None).expect("admitted");
+    let (long, empty) = (|| "x".repeat(MAX_ID_BYTES + 1), CallDetails::default);
+    for (field, call) in [
+        ("call_id", CallDetails { call_id: long(), ..empty() }),
+        ("checked_by", CallDetails { checked_by: long(), ..empty() }),
+        ("brand", CallDetails { brand: long(), ..empty() }),
+        ("campaign", CallDetails { campaign: long(), ..empty() }),
+    ] {
+        let rejection = ticket.context(call).err().expect("too long");
+        assert_eq!(rejection.invalid().map(|why| why.field), Some(field));
+    }
+}
