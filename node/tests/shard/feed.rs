@@ -44,6 +44,7 @@ async fn a_change_is_in_the_feed_once_for_a_week_and_in_no_journal_without_an_au
     let later = page(&lone, Topic::OptOuts, 0);
     assert_eq!((later.begin, later.end), (1, 3));
     assert_eq!(told(later), [removed, (3, OptOutState::Added, RequestId(4))]);
+    lone.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -60,4 +61,5 @@ async fn violations_are_counted_apart_and_read_a_page_at_a_time() {
         (vec![400, 800, 1_200], 2_000)
     );
     assert_eq!(page(&lone, Topic::OptOuts, 0).end, 0);
+    lone.stop().await;
 }

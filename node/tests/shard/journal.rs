@@ -44,6 +44,7 @@ async fn a_change_is_in_the_journal_with_all_that_it_has_caused_and_a_repeated_o
         ),
         "{events:?}"
     );
+    lone.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -59,6 +60,7 @@ async fn a_full_journal_takes_opt_outs_and_no_batch_until_it_is_trimmed_at_an_en
     assert_eq!(journal(&lone).len(), 2, "that entry was another log's");
     lone.write(ShardCommand::Trim { through }).await;
     assert_eq!((lone.write(record()).await, journal(&lone).len()), (ShardReply::Done, 1));
+    lone.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -76,4 +78,5 @@ async fn of_two_heads_that_were_made_from_the_same_the_first_counts() {
         assert_eq!(lone.write(ShardCommand::SetCell(CellName::AuditHead, head)).await, reply);
     }
     assert_eq!(lone.ask(&ShardQuery::Cell(CellName::AuditHead)), ShardAnswer::Cell(head(1, 1)));
+    lone.stop().await;
 }
