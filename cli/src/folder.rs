@@ -2,9 +2,11 @@
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{ErrorKind, Read, Write};
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use anyhow::{Context, Result, bail};
+use nix::sys::stat::{Mode, umask};
 
 /// The file in a data folder that says who holds it.
 const LOCK: &str = "dnc.lock";
@@ -50,7 +52,25 @@ impl Folder {
             }
             _ => {}
         }
+        hide(path);
         Ok(Self { _lock: file })
+    }
+}
+
+/// Denies other users access to everything that this process creates. The group's access stays as the umask has it.
+pub fn hide_new_files() {
+    umask(umask(Mode::S_IRWXO) | Mode::S_IRWXO);
+}
+
+/// Denies other users access to a data directory that an earlier release or an operator created. A shared directory such as `/tmp`
+/// stays as it is.
+fn hide(path: &Path) {
+    const STICKY: u32 = 0o1000;
+    const OTHERS: u32 = 0o007;
+    let Ok(mode) = fs::metadata(path).map(|metadata| metadata.permissions().mode()) else { return };
+    if mode & STICKY == 0 && mode & OTHERS != 0 {
+        // The root of a mounted volume can belong to another user. New files in it are protected by the umask.
+        let _ = fs::set_permissions(path, fs::Permissions::from_mode(mode & !OTHERS));
     }
 }
 

@@ -69,6 +69,9 @@ fn tell_what_is_planted() {
 }
 
 async fn run(command: Command) -> anyhow::Result<ExitCode> {
+    if matches!(command, Command::Dev(_) | Command::Meta(_) | Command::Node(_) | Command::Router(_)) {
+        folder::hide_new_files();
+    }
     match command {
         Command::Dev(flags) => dev::run(flags).await,
         Command::Meta(flags) => roles::meta::run(flags).await,

@@ -47,6 +47,11 @@ pub fn note(text: impl Display) {
     let _ = writeln!(io::stderr().lock(), "{text}");
 }
 
+/// Prints a warning on stderr.
+pub fn warning(text: impl Display) {
+    note(format_args!("warning: {text}"));
+}
+
 /// Prints a value as one line of JSON on stdout.
 pub fn json(value: &impl Serialize) -> Result<()> {
     line(serde_json::to_string(value)?)

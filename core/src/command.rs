@@ -101,6 +101,9 @@ pub enum ShardCommand {
     GrantMany {
         /// At most [`MAX_BATCH`]. Each has an id of its own.
         grants: Vec<(PhoneNumber, Exemption)>,
+        /// Also grant exemptions that their source has withdrawn.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        restore_withdrawn: bool,
     },
     /// Ends exemptions of several numbers: those that it names, or what has taken their place.
     RevokeMany {
@@ -236,6 +239,9 @@ pub enum ShardCommand {
     SetCell(CellName, Cell),
     /// Adds to the feed of violations. What comes again is added again, with the same ids.
     Publish(FeedEntry),
+    /// Another command, applied by the rules of feature level 5: its request ids are its tenant's own, and it does not restore an
+    /// exemption that its source has withdrawn. It is a variant and not a flag, so that an older replica stops instead of diverging.
+    Level5(Box<ShardCommand>),
 }
 
 /// Who gives a command, and when.
@@ -287,6 +293,7 @@ impl ShardCommand {
     pub fn bare(self) -> (Option<Attribution>, ShardCommand) {
         match self {
             ShardCommand::Attributed { by, command } => (Some(by), command.bare().1),
+            ShardCommand::Level5(command) => command.bare(),
             command => (None, command),
         }
     }
@@ -315,6 +322,7 @@ impl ShardCommand {
             | ShardCommand::Claim { .. }
             | ShardCommand::Unclaim { .. }
             | ShardCommand::Attributed { .. }
+            | ShardCommand::Level5(_)
             | ShardCommand::Record { .. }
             | ShardCommand::Trim { .. }
             | ShardCommand::SetCell(..)

@@ -5,11 +5,15 @@
 //! An exemption never lifts an internal request, a litigation list or a rule.
 
 use jiff::Span;
-use jiff::civil::Date;
+use jiff::civil::{Date, date};
+use prost::Message;
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{RequestId, TenantId};
 use crate::registry::RegistryKind;
+
+/// The reason recorded when another date from the same source replaces an exemption. It is stored and compared: never change it.
+pub const SUPERSEDED: &str = "a later one of the same source took its place";
 
 /// What an exemption rests on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -51,9 +55,22 @@ pub struct Months {
     pub inquiry: u8,
 }
 
+/// The one field of `ExemptionDetails` that checks depend on.
+#[derive(Message)]
+struct SourceField {
+    #[prost(string, tag = "5")]
+    source: String,
+}
+
 // === impl Ground ===
 
 impl Ground {
+    /// Whether a date cannot be real: the zero of a database or spreadsheet, or consent from before the TCPA of 1991.
+    pub fn is_placeholder(self, since: Date) -> bool {
+        let is_unix_epoch = (date(1969, 12, 31)..=date(1970, 1, 1)).contains(&since);
+        since.year() <= 1904 || is_unix_epoch || (self == Ground::Consent && since.year() < 1991)
+    }
+
     /// The word for it in requests and answers.
     pub fn as_str(self) -> &'static str {
         match self {
@@ -91,6 +108,16 @@ impl Default for Months {
 // === impl Exemption ===
 
 impl Exemption {
+    /// The name of its source; empty if it has none.
+    pub fn source(&self) -> String {
+        SourceField::decode(self.details.as_slice()).unwrap_or_default().source
+    }
+
+    /// Details that contain only a source. Checks get these instead of the stored ones.
+    pub fn details_of_source(source: &str) -> Vec<u8> {
+        SourceField { source: source.into() }.encode_to_vec()
+    }
+
     /// Whether it has ended by this clock.
     pub fn has_expired(&self, now_ms: u64) -> bool {
         self.expires_ms.is_some_and(|end| end <= now_ms)
@@ -102,7 +129,7 @@ impl Exemption {
             return false;
         }
         let months = match self.ground {
-            Ground::Consent => return true,
+            Ground::Consent => return !self.ground.is_placeholder(self.since),
             Ground::Purchase => months.purchase,
             Ground::Inquiry => months.inquiry,
         };
@@ -112,8 +139,6 @@ impl Exemption {
 
 #[cfg(test)]
 mod tests {
-    use jiff::civil::date;
-
     use super::*;
 
     fn exemption(ground: Ground) -> Exemption {

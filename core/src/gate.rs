@@ -41,7 +41,7 @@ pub fn can_roll_out(kind: RegistryKind) -> bool {
 pub fn passage(number: PhoneNumber, judgement: &Judgement, view: &View, asker: &CallScope, now: Now) -> Passage {
     let rollout = match (judgement.verdict, view.tenant(asker.tenant)) {
         (Verdict::Clear, _) => return Passage::Clear,
-        (Verdict::Listed, Some(tenant)) => &tenant.rollout,
+        (Verdict::Listed, Some(tenant)) if judgement.missing.is_empty() => &tenant.rollout,
         _ => return Passage::Stopped,
     };
     let not_heeded = |name: &str| {

@@ -4,6 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
 
 /// A node's id: given by the meta group, never used twice.
 pub type NodeId = u64;
@@ -35,6 +36,15 @@ pub struct Position {
     pub term: u64,
     /// Index of the entry.
     pub index: u64,
+}
+
+impl RequestId {
+    /// An id in a namespace of its own. Replicas store such ids, so the function must never change.
+    pub fn within(self, namespace: &[u8]) -> RequestId {
+        let digest: [u8; 32] =
+            Sha256::new().chain_update(self.0.to_be_bytes()).chain_update(namespace).finalize().into();
+        RequestId(digest[..16].iter().fold(0, |id, byte| id << 8 | u128::from(*byte)))
+    }
 }
 
 // === impl Display, FromStr ===

@@ -38,6 +38,8 @@ pub mod record;
 pub mod registry;
 pub mod release;
 pub mod rule;
+pub mod scope_name;
+pub mod share;
 pub mod shared_map;
 pub mod suppression;
 pub mod tenant;

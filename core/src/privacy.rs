@@ -6,6 +6,7 @@ use std::ops::Range;
 
 use crate::catalog::Catalog;
 use crate::log_key::LogKey;
+use crate::number::PhoneNumber;
 
 /// So many digits may be a phone number.
 const DIGITS: usize = 7;
@@ -19,7 +20,20 @@ pub fn log_key(catalog: &Catalog) -> Option<LogKey> {
 ///
 /// The same digits have the same name, so that a call can still be followed through the logs.
 pub fn masked(text: &str, key: Option<LogKey>) -> Cow<'_, str> {
-    let runs = if is_uuid(text) { digit_groups(text) } else { runs(text) };
+    replace(text, if is_uuid(text) { digit_groups(text) } else { runs(text) }, key)
+}
+
+/// The same for an account's id, which must stay readable: only digits that are a valid phone number are replaced.
+pub fn masked_account(id: &str, key: Option<LogKey>) -> Cow<'_, str> {
+    let is_number = |run: &Range<usize>| {
+        let digits: String = id[run.clone()].chars().filter(char::is_ascii_digit).collect();
+        let is_international = digits.len() > 10 || id[..run.start].ends_with('+');
+        PhoneNumber::parse(&digits).is_ok() || (is_international && PhoneNumber::parse(&format!("+{digits}")).is_ok())
+    };
+    replace(id, runs(id).into_iter().filter(|run| !is_uuid(id) && is_number(run)).collect(), key)
+}
+
+fn replace(text: &str, runs: Vec<Range<usize>>, key: Option<LogKey>) -> Cow<'_, str> {
     if runs.is_empty() {
         return Cow::Borrowed(text);
     }

@@ -75,6 +75,8 @@ pub enum ShardQuery {
         /// How long to wait for more if it ends there, milliseconds.
         wait_ms: u32,
     },
+    /// The tenants that have an active exemption for a number. Needs feature level 5.
+    ExemptTenants(PhoneNumber),
 }
 
 /// Which exemptions.
@@ -185,6 +187,8 @@ pub enum ShardAnswer {
     },
     /// Live suppressions in each registry, by tenant.
     Live(Vec<(RegistryId, TenantId, u64)>),
+    /// Tenants, in ascending order.
+    Tenants(Vec<TenantId>),
     /// Counters of days.
     Counts(Vec<(TenantId, Date, Counts)>),
     /// A page of a table.

@@ -30,7 +30,12 @@ pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// | 2 | the catalog holds API keys ([`crate::access`]) |
 /// | 3 | shards erase what was said of a person ([`crate::erasure`]) |
 /// | 4 | checks and changes are recorded in an audit log ([`crate::audit`]); there are feeds, webhooks and rollouts ([`crate::feed`]) |
-pub const LEVEL: u32 = 4;
+/// | 5 | see [`TENANT_ISOLATION`] |
+pub const LEVEL: u32 = 5;
+
+/// The level that brings tenant settings ([`crate::tenant::TenantOptions`]), per-tenant shares of the catalog's limits, the shard rules
+/// of [`ShardCommand::Level5`](crate::command::ShardCommand), kept additions to litigation lists, and each country's own defaults.
+pub const TENANT_ISOLATION: u32 = 5;
 
 /// What a process runs. One that does not say so runs release 0.1.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

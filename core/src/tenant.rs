@@ -1,16 +1,21 @@
 //! Tenants: who asks, which lists they hold, and which lists must cover a number before it is CLEAR for them.
 
 mod all;
+mod options;
+mod patch;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
 pub use self::all::Tenants;
+pub use self::options::{ExemptionSource, TenantOptions};
+pub use self::patch::SettingsPatch;
 use crate::area::Area;
 use crate::audit::Policy;
 use crate::gate::Stage;
 use crate::ids::{RegistryId, TenantId};
+use crate::registry::Registry;
 use crate::webhook::Webhook;
 
 /// The tenant that is meant where none is named. It exists from the founding on.
@@ -39,6 +44,9 @@ pub struct Tenant {
     /// Its webhooks, by name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub webhooks: BTreeMap<String, Webhook>,
+    /// Its other settings.
+    #[serde(default, skip_serializing_if = "TenantOptions::is_default")]
+    pub options: TenantOptions,
 }
 
 /// What a tenant holds and what it requires.
@@ -82,8 +90,17 @@ pub struct Requires {
 impl Tenant {
     /// One that was just made.
     pub fn new(id: TenantId, name: &str, terms: Terms) -> Tenant {
-        let (audit, rollout, webhooks) = Default::default();
-        Tenant { id, name: name.into(), terms, edition: 1, audit, rollout, webhooks }
+        let (audit, rollout, webhooks, options) = Default::default();
+        Tenant { id, name: name.into(), terms, edition: 1, audit, rollout, webhooks, options }
+    }
+
+    /// Whether this is a shared state or litigation registry that the tenant has neither fully subscribed to nor declined.
+    pub fn is_undecided(&self, registry: &Registry) -> bool {
+        registry.kind.needs_decision()
+            && registry.owner.is_none()
+            && !registry.retired
+            && !self.terms.holds_all_of(registry.id)
+            && !self.options.declines.contains(&registry.id)
     }
 }
 
@@ -93,6 +110,14 @@ impl Terms {
     /// The terms of the default tenant: it holds everything, and requires a federal registry.
     pub fn everything() -> Terms {
         Terms { holds: Holds::Everything, requires: Requires::default() }
+    }
+
+    /// Whether the subscription to a shared registry includes all area codes.
+    pub fn holds_all_of(&self, registry: RegistryId) -> bool {
+        match &self.holds {
+            Holds::Everything => true,
+            Holds::These(registries) => registries.get(&registry) == Some(&AreaSet::All),
+        }
     }
 
     /// Whether lists of this shared registry may answer for numbers in this area.

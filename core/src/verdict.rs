@@ -20,7 +20,11 @@ use crate::ids::{RegistryId, RequestId, TenantId, VersionId};
 use crate::number::PhoneNumber;
 use crate::registry::{RegistryKind, Source};
 use crate::suppression::{Origin, Scope, Suppression};
+use crate::tenant::Tenant;
 use crate::view::{View, ViewRegistry};
+
+const OTHER_CAMPAIGN: &str = "the consumer opted out of another campaign. For marketing, FCC rules apply that opt-out to all campaigns: \
+    see the tenant setting opt_outs_across_campaigns";
 
 /// The answer to a check. Only `Clear` may be called.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -99,6 +103,8 @@ pub struct Judgement {
     pub exemption: Option<(RequestId, Ground)>,
     /// The lists that keep it from being CLEAR: they must cover it and do not, or are too old.
     pub missing: Vec<Missing>,
+    /// What the verdict depends on that a client might not expect, such as a waiver.
+    pub notes: Vec<String>,
 }
 
 /// Who asks, and about which call.
@@ -149,18 +155,25 @@ pub struct LiveFinding {
 
 /// Judges one number for one asker.
 pub fn judge(number: PhoneNumber, findings: &Findings, view: &View, asker: &CallScope, now: Now) -> Judgement {
-    let Some(tenant) = view.tenant(asker.tenant) else {
-        // A tenant that this view does not know holds nothing that could make a number clear.
+    let Some(tenant) = view.tenant(asker.tenant).filter(|tenant| tenant.options.suspended.is_none()) else {
+        // Nothing is CLEAR for a tenant that this view does not know, or that is suspended.
         return Judgement::unknown(Cause::NotCovered);
     };
-    let mut listings = own_listings(findings, view, asker);
+    let (mut missing, mut notes) = (Vec::new(), Vec::new());
+    let mut listings = own_listings(findings, view, tenant, asker);
     listings.extend(rule_listings(number, view, asker));
     for id in &findings.bulk {
         match view.registry(*id) {
             Some(registry) if registry.answers(tenant, number) => {
                 listings.push((reason_of(registry.kind), bulk_evidence(registry, number, true)));
             }
-            // A list that the tenant does not hold.
+            Some(registry) if registry.is_undecided_by(tenant) => missing.push(Missing {
+                registry: Some(registry.name.clone()),
+                kind: registry.kind,
+                fault: Fault::Undecided,
+                required: false,
+            }),
+            // A list that the tenant does without.
             Some(_) => {}
             // None that this view asked for; if one comes all the same, it lists: the safe side.
             None => {
@@ -169,13 +182,13 @@ pub fn judge(number: PhoneNumber, findings: &Findings, view: &View, asker: &Call
             }
         }
     }
-    let exemption = lift(&mut listings, findings, view, asker, now);
+    let exemption = lift(&mut listings, findings, view, tenant, now, &mut notes);
     listings.sort_by_key(|(reason, _)| *reason);
     let mut reasons: Vec<Reason> = listings.iter().filter(|(_, e)| !e.lifted).map(|(reason, _)| *reason).collect();
     reasons.dedup();
     let mut evidence: Vec<Evidence> = listings.into_iter().map(|(_, evidence)| evidence).collect();
     if !reasons.is_empty() {
-        return Judgement { verdict: Verdict::Listed, reasons, evidence, exemption, missing: Vec::new() };
+        return Judgement { verdict: Verdict::Listed, reasons, evidence, exemption, missing, notes };
     }
     let mut search = Search::new(view, tenant, number, now.today);
     for registry in view.registries.iter().filter(|registry| registry.answers(tenant, number)) {
@@ -185,20 +198,34 @@ pub fn judge(number: PhoneNumber, findings: &Findings, view: &View, asker: &Call
         }
         search.note(registry);
     }
-    let missing = search.finish();
-    let verdict = match missing.iter().any(|missing| !matches!(missing.fault, Fault::Stale { .. })) {
-        true => Verdict::Unknown(Cause::NotCovered),
-        false if !missing.is_empty() => Verdict::Unknown(Cause::Stale),
-        false if view.unconfirmed => Verdict::Unknown(Cause::Restored),
-        false => Verdict::Clear,
-    };
-    Judgement { verdict, reasons, evidence, exemption, missing }
+    let (mut lacking, waivers) = search.finish();
+    lacking.retain(|list| missing.iter().all(|known| known.registry != list.registry));
+    missing.extend(lacking);
+    let verdict =
+        match missing.iter().any(|missing| !matches!(missing.fault, Fault::Stale { .. } | Fault::Future { .. })) {
+            true => Verdict::Unknown(Cause::NotCovered),
+            false if !missing.is_empty() => Verdict::Unknown(Cause::Stale),
+            false if view.unconfirmed => Verdict::Unknown(Cause::Restored),
+            false => Verdict::Clear,
+        };
+    if verdict == Verdict::Clear {
+        notes.extend(waivers);
+        let is_for_campaign =
+            |entry: &LiveFinding| entry.origin == Origin::Consumer && matches!(entry.scope, Scope::Campaign(_));
+        if findings.live.iter().any(|entry| entry.tenant == tenant.id && is_for_campaign(entry)) {
+            notes.push(OTHER_CAMPAIGN.into());
+        }
+    }
+    Judgement { verdict, reasons, evidence, exemption, missing, notes }
 }
 
 /// The tenant's own entries that hold for this call.
-fn own_listings(findings: &Findings, view: &View, asker: &CallScope) -> Vec<(Reason, Evidence)> {
+fn own_listings(findings: &Findings, view: &View, tenant: &Tenant, asker: &CallScope) -> Vec<(Reason, Evidence)> {
     let (brand, campaign) = (asker.brand.as_deref(), asker.campaign.as_deref());
-    let own = findings.live.iter().filter(|e| e.tenant == asker.tenant && e.scope.holds_for(brand, campaign));
+    let own = findings
+        .live
+        .iter()
+        .filter(|e| e.tenant == asker.tenant && tenant.options.applies(&e.scope, e.origin, brand, campaign));
     own.map(|entry| {
         let reason = match entry.origin {
             Origin::Consumer => Reason::ConsumerOptOut,
@@ -229,20 +256,26 @@ fn lift(
     listings: &mut [(Reason, Evidence)],
     findings: &Findings,
     view: &View,
-    asker: &CallScope,
+    tenant: &Tenant,
     now: Now,
+    notes: &mut Vec<String>,
 ) -> Option<(RequestId, Ground)> {
     let own: Vec<&Exemption> =
-        findings.exemptions.iter().filter(|e| e.tenant == asker.tenant && !e.has_expired(now.ms)).collect();
+        findings.exemptions.iter().filter(|e| e.tenant == tenant.id && !e.has_expired(now.ms)).collect();
     let mut used = None;
     for (_, evidence) in listings.iter_mut().filter(|(_, evidence)| evidence.version.is_some()) {
         let Some(registry) = view.registries.iter().find(|r| r.name == evidence.registry) else {
             continue;
         };
-        let lifting = own.iter().find(|e| e.lifts(registry.kind, registry.exemption_months, now.today));
-        if let Some(exemption) = lifting {
+        let mut lifting = own.iter().filter(|e| e.lifts(registry.kind, registry.exemption_months, now.today));
+        let overdue = |exemption: &&Exemption| tenant.options.overdue_source(exemption, now.today);
+        if let Some(exemption) = lifting.clone().find(|exemption| overdue(exemption).is_none()) {
             evidence.lifted = true;
             used = used.or(Some((exemption.id, exemption.ground)));
+        } else if let Some(source) = lifting.find_map(overdue).filter(|_| notes.is_empty()) {
+            notes.push(format!(
+                "an exemption does not apply because its source, {source}, is past its maximum age: import it again"
+            ));
         }
     }
     used
@@ -328,6 +361,7 @@ impl Judgement {
             evidence: Vec::new(),
             exemption: None,
             missing: Vec::new(),
+            notes: Vec::new(),
         }
     }
 }

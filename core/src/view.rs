@@ -154,6 +154,11 @@ impl ViewRegistry {
         }
     }
 
+    /// Whether this is a shared state or litigation registry that the tenant has not declined.
+    pub fn is_undecided_by(&self, tenant: &Tenant) -> bool {
+        self.kind.needs_decision() && self.owner.is_none() && !tenant.options.declines.contains(&self.id)
+    }
+
     /// Where the active version's part for this number comes from, if the registry speaks for it.
     pub fn source(&self, number: PhoneNumber) -> Option<&Source> {
         self.told(number).filter(|_| self.reach.covers(number.area()))

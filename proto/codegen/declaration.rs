@@ -139,6 +139,13 @@ impl Operation {
         }
     }
 
+    /// The expression for a generated handler's tenant, if the operation takes one. It has the type `Result<TenantId>`.
+    pub fn tenant(&self) -> Option<String> {
+        let cluster_wide =
+            self.options.text("cluster_wide_if").map(|field| format!("call.tenant_or_all(request.r#{field})"));
+        self.takes_tenant().then(|| cluster_wide.unwrap_or("call.tenant()".into()))
+    }
+
     pub fn has_request_id(&self) -> bool {
         self.method.input().get_field_by_name("request_id").is_some()
     }

@@ -7,15 +7,20 @@ use crate::declaration::{Operation, Options, by_service};
 
 /// The constants `DECLARED` and `SERVICES`.
 pub fn table(operations: &[Operation]) -> Result<String> {
-    let mut code = String::from("const DECLARED: &[Endpoint] = &[\n");
-    for Operation { method, options, routes } in operations {
+    let mut code = String::from("static DECLARED: &[Endpoint] = &[\n");
+    for operation @ Operation { method, options, routes } in operations {
+        let (request, is_upload) = (crate::shapes::name(&method.input()), method.is_client_streaming());
+        let (takes_tenant, while_suspended) = (operation.takes_tenant(), options.flag("while_suspended"));
+        let rest = format!(
+            "takes_tenant: {takes_tenant}, while_suspended: {while_suspended}, is_upload: {is_upload}, request: &shape::{request}"
+        );
         let (permission, reach) = (options.variant("permission"), options.variant("reach"));
         let access = format!("Access::Guarded(Permission::{permission}, Reach::{reach})");
         let mut row = |method: &str, path: &str, own: &Options| {
             let weight = if own.has("weight") { own } else { options }.variant("weight");
             writeln!(
                 code,
-                "Endpoint {{ method: {method:?}, path: {path:?}, access: {access}, weight: Weight::{weight} }},"
+                "Endpoint {{ method: {method:?}, path: {path:?}, access: {access}, weight: Weight::{weight}, {rest} }},"
             )
         };
         row("POST", &format!("/{}/{}", method.parent_service().full_name(), method.name()), options)?;

@@ -18,8 +18,8 @@ pub fn services(operations: &[Operation]) -> Result<String> {
             method(&mut code, operation)?;
         }
         writeln!(code, "}}")?;
-        let is_large = |it: &Operation| it.method.is_client_streaming() || it.options.variant("weight") == "Heavy";
-        let limit = if operations.iter().any(is_large) { ".max_decoding_message_size(MAX_REQUEST_BYTES)" } else { "" };
+        // `GuardedBody` enforces each method's own limit.
+        let limit = ".max_decoding_message_size(MAX_REQUEST_BYTES)";
         writeln!(added, "routes.add_service({service}Server::new(Service(state.clone())){limit});")?;
     }
     writeln!(code, "pub fn add_services(routes: &mut tonic::service::RoutesBuilder, state: &State) {{\n{added}}}")?;
@@ -38,11 +38,11 @@ fn method(code: &mut String, operation: &Operation) -> Result<()> {
     let body = if operation.is_check() {
         format!("{name}(&self.0, request).await")
     } else {
-        let tenant = if operation.takes_tenant() { "tenant(&self.0, request.metadata())?, " } else { "" };
+        let tenant = operation.tenant().map_or(String::new(), |tenant| tenant + "?, ");
         format!(
-            "let (call, id) = self.begin(&request);
-            let span = tracing::info_span!({name:?}, api = \"grpc\", request_id = shown_id(&self.0, &id));
-            Ok(named(call.{name}({tenant}request.into_inner()).instrument(span).await?, &id))"
+            "let (call, request) = self.begin(request);
+            let span = tracing::info_span!({name:?}, api = \"grpc\", request_id = shown_id(&call));
+            Ok(tonic::Response::new(call.{name}({tenant}request).instrument(span).await?))"
         )
     };
     let returns = format!("Result<tonic::Response<{response}>, tonic::Status>");

@@ -17,11 +17,12 @@ use crate::declaration::{Operation, Options, field};
 const HAND_WRITTEN: [&str; 6] = ["Holds", "ImportResult", "RegistrySettings", "Requires", "StartedSync", "Version"];
 
 /// Attributes that connect messages and fields to hand-written code in `src/json/`.
-const ADAPTERS: [(&str, &str); 7] = [
+const ADAPTERS: [(&str, &str); 8] = [
     ("Holds", r#"#[derive(serde::Deserialize)] #[serde(from = "crate::json::Holds")]"#),
     ("Requires", r#"#[derive(serde::Deserialize)] #[serde(from = "crate::json::NewRequires")]"#),
     ("CreateTenantRequest.requires", "#[schema(value_type = Option<crate::json::NewRequires>)]"),
     ("UpdateTenantRequest.requires", "#[schema(value_type = Option<crate::json::NewRequires>)]"),
+    ("TenantSettingsPatch.requires", "#[schema(value_type = Option<crate::json::NewRequires>)]"),
     ("Registry.settings", "#[serde(flatten)] #[schema(value_type = RegistrySettings)]"),
     ("Suppression.metadata", r#"#[serde(serialize_with = "crate::json::ordered")]"#),
     (

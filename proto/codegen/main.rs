@@ -8,6 +8,7 @@ mod endpoints;
 mod grpc;
 mod json;
 mod rest;
+mod shapes;
 
 use std::fs;
 use std::path::PathBuf;
@@ -32,6 +33,7 @@ fn main() -> Result<()> {
     let operations = Operation::all(&pool)?;
     fs::write(out.join("details.rs"), details::functions(&pool)?)?;
     fs::write(out.join("endpoints.rs"), endpoints::table(&operations)?)?;
+    fs::write(out.join("shapes.rs"), shapes::statics(&operations)?)?;
     fs::write(out.join("words.rs"), json::words(&pool)?)?;
     let macros = [
         exported("grpc_services", &grpc::services(&operations)?),
@@ -46,6 +48,8 @@ fn main() -> Result<()> {
         .bytes(".dnc.v1.ImportRequest.chunk")
         .btree_map(".dnc.v1.ComplianceReport")
         .btree_map(".dnc.v1.Stats")
+        .btree_map(".dnc.v1.TenantSettings")
+        .btree_map(".dnc.v1.TenantSettingsPatch")
         .btree_map(".dnc.v1.AuditReport")
         .btree_map(".dnc.v1.AuditRecord")
         .btree_map(".dnc.internal.v1.SuppressionDetails")

@@ -37,8 +37,7 @@ pub fn handlers(operations: &[Operation]) -> Result<String> {
                 (false, true) => 2,
                 (true, true) => return Err(format!("{id}: `idempotency_key` excludes `long_running`").into()),
             };
-            let limit = if is_large(operation, route) { ".layer(DefaultBodyLimit::max(MAX_LARGE_BODY))" } else { "" };
-            writeln!(groups[group].1, ".merge(OpenApiRouter::new().routes(routes!({id})){limit})")?;
+            writeln!(groups[group].1, ".routes(routes!({id}))")?;
         }
     }
     for (name, routes) in groups {
@@ -47,16 +46,9 @@ pub fn handlers(operations: &[Operation]) -> Result<String> {
     Ok(code)
 }
 
-fn is_large(operation: &Operation, route: &Route) -> bool {
-    route.has_body() && operation.options.variant("weight") == "Heavy"
-}
-
 fn handler(id: &str, operation: &Operation, route: &Route) -> Result<String> {
     let mut handler = Handler::default();
     let takes_key = route.options.flag("idempotency_key") && operation.has_request_id();
-    if operation.takes_tenant() {
-        handler.arguments += "Tenant(tenant): Tenant, ";
-    }
     if takes_key {
         handler.arguments += "key: WriteId, ";
     }
@@ -123,10 +115,9 @@ impl Handler {
 
     fn body(&mut self, operation: &Operation, route: &Route) -> Result<()> {
         let request = operation.request();
-        let (extractor, shown) = match (route.options.flag("optional_body"), is_large(operation, route)) {
-            (true, _) => ("OptionalBody", format!("Option<{request}>")),
-            (false, true) => ("LargeBody", request.clone()),
-            (false, false) => ("Body", request.clone()),
+        let (extractor, shown) = match route.options.flag("optional_body") {
+            true => ("OptionalBody", format!("Option<{request}>")),
+            false => ("Body", request.clone()),
         };
         write!(self.annotation, "request_body = {shown}, ")?;
         Ok(write!(self.arguments, "{extractor}(mut request): {extractor}<{request}>")?)
@@ -182,7 +173,7 @@ impl Handler {
     }
 
     fn response(&mut self, operation: &Operation, route: &Route) -> Result<()> {
-        let tenant = if operation.takes_tenant() { "tenant, " } else { "" };
+        let tenant = operation.tenant().map_or(String::new(), |tenant| tenant + ".map_err(parameter_problem)?, ");
         let in_path: Vec<_> = route.parameters.iter().map(|(_, field)| field.name()).collect();
         let problem = match route.has_body() {
             true => format!("|why| body_problem(why, &{in_path:?})"),
@@ -196,7 +187,9 @@ impl Handler {
         if let Some(detail) = route.options.text("zero_detail") {
             let counts = route.options.texts("not_found_if_zero");
             let zeros: Vec<_> = counts.iter().map(|count| format!("response.{count} == 0")).collect();
-            writeln!(self.statements, "if {} {{ return Err(Problem::not_found({detail:?})); }}", zeros.join(" && "))?;
+            let notes =
+                if operation.method.output().get_field_by_name("notes").is_some() { "&response.notes" } else { "&[]" };
+            writeln!(self.statements, "if {} {{ return Err(not_found({detail:?}, {notes})); }}", zeros.join(" && "))?;
         }
         let status = route.options.number("status").unwrap_or(200);
         let (reason, constant) = match status {

@@ -6,6 +6,8 @@
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
+use crate::shape::{self, Shape};
+
 /// A gRPC method or a REST route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Endpoint {
@@ -17,6 +19,14 @@ pub struct Endpoint {
     pub access: Access,
     /// How its requests are admitted and scheduled.
     pub weight: Weight,
+    /// Whether a request is for one tenant.
+    pub takes_tenant: bool,
+    /// Whether a suspended tenant may call it.
+    pub while_suspended: bool,
+    /// Whether the request is a stream or a file, as opposed to one message.
+    pub is_upload: bool,
+    /// The repeated fields of its gRPC request.
+    pub request: &'static Shape,
 }
 
 /// Who may call an endpoint.
@@ -71,6 +81,8 @@ pub enum Weight {
     Subscription,
     /// Health and metrics. Takes no admission slot.
     Probe,
+    /// An inbound webhook. Takes no admission slot; once its signature is verified, it has a budget of its own.
+    Inbound,
 }
 
 include!(concat!(env!("OUT_DIR"), "/endpoints.rs"));
@@ -79,27 +91,40 @@ include!(concat!(env!("OUT_DIR"), "/endpoints.rs"));
 const OTHERS: &[Endpoint] = &[
     open("POST", "/grpc.health.v1.Health/Check", Weight::Probe),
     open("POST", "/grpc.health.v1.Health/Watch", Weight::Probe),
-    open("POST", "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", Weight::Light),
-    open("POST", "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", Weight::Light),
+    Endpoint {
+        is_upload: true,
+        ..open("POST", "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", Weight::Light)
+    },
+    Endpoint {
+        is_upload: true,
+        ..open("POST", "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", Weight::Light)
+    },
     open("GET", "/healthz", Weight::Probe),
     open("GET", "/readyz", Weight::Probe),
     open("GET", "/api/v1/openapi.json", Weight::Light),
     open("GET", "/api/v1/docs", Weight::Light),
     // Each request is signed with its webhook's secret.
-    open("POST", "/api/v1/dnc/inbound/{tenant}/{name}", Weight::Light),
-    Endpoint {
-        method: "GET",
-        path: "/metrics",
-        access: Access::Guarded(Permission::Read, Reach::Cluster),
-        weight: Weight::Probe,
-    },
+    open("POST", "/api/v1/dnc/inbound/{tenant}/{name}", Weight::Inbound),
+    Endpoint { access: Access::Guarded(Permission::Read, Reach::Cluster), ..open("GET", "/metrics", Weight::Probe) },
 ];
+
+/// Stands in for a path without a route, which has nothing to protect, and for `OPTIONS`, which browsers send without a key.
+pub const NO_HANDLER: Endpoint = open("", "", Weight::Probe);
 
 static BY_PATH: LazyLock<HashMap<(&str, &str), &Endpoint>> =
     LazyLock::new(|| all().map(|endpoint| ((endpoint.method, endpoint.path), endpoint)).collect());
 
 const fn open(method: &'static str, path: &'static str, weight: Weight) -> Endpoint {
-    Endpoint { method, path, access: Access::Open, weight }
+    Endpoint {
+        method,
+        path,
+        access: Access::Open,
+        weight,
+        takes_tenant: false,
+        while_suspended: false,
+        is_upload: false,
+        request: &Shape(&[]),
+    }
 }
 
 /// All endpoints.
@@ -127,7 +152,7 @@ impl Weight {
 
     /// Whether a request takes an admission slot.
     pub fn takes_slot(self) -> bool {
-        !matches!(self, Weight::Subscription | Weight::Probe)
+        !matches!(self, Weight::Subscription | Weight::Probe | Weight::Inbound)
     }
 }
 

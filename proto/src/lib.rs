@@ -15,6 +15,7 @@ mod prepared;
 mod protocol;
 mod question;
 mod secret;
+pub mod shape;
 pub mod status;
 mod voter;
 
@@ -56,8 +57,11 @@ mod details {
 // `grpc_services!` and `rest_handlers!` for the router, `client_methods!` for the Rust client.
 include!(concat!(env!("OUT_DIR"), "/macros.rs"));
 
-/// Header and metadata key under which callers name their tenant.
+/// Header and metadata key under which a request and its response name the tenant.
 pub const TENANT_KEY: &str = "x-dnc-tenant";
+
+/// Response header that is `true` if the request was for the default tenant only because it named none, and there are other tenants.
+pub const TENANT_DEFAULTED_KEY: &str = "x-dnc-tenant-defaulted";
 
 /// Header under which callers of REST may send their API key, where `authorization` is taken for something else.
 pub const API_KEY: &str = "x-api-key";

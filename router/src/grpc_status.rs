@@ -2,7 +2,7 @@
 
 use dnc_core::failure::{Failure, Kind, millis};
 use dnc_proto::{PUSHBACK_KEY, REQUEST_ID_KEY};
-use tonic::metadata::{Ascii, AsciiMetadataValue, MetadataMap, MetadataValue};
+use tonic::metadata::{Ascii, AsciiMetadataValue, MetadataValue};
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt};
 
@@ -53,13 +53,8 @@ fn code_name(code: Code) -> &'static str {
 
 /// An error that names its request.
 pub fn named_error(mut status: Status, request_id: &str) -> Status {
-    name(status.metadata_mut(), request_id);
-    status
-}
-
-/// Names the request in the metadata of its answer.
-pub fn name(metadata: &mut MetadataMap, request_id: &str) {
     if let Ok(id) = MetadataValue::<Ascii>::try_from(request_id) {
-        metadata.insert(REQUEST_ID_KEY, id);
+        status.metadata_mut().insert(REQUEST_ID_KEY, id);
     }
+    status
 }

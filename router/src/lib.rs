@@ -10,10 +10,11 @@
 mod api;
 #[cfg(test)]
 mod authentication_tests;
-mod caller;
 #[cfg(test)]
 mod client_tests;
 mod grpc_status;
+#[cfg(test)]
+mod isolation_tests;
 mod options;
 mod run;
 mod serve;

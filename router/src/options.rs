@@ -48,6 +48,9 @@ pub struct Options {
     /// Requests that are under way at once, over both APIs, each tenant's share of them included; more are refused with
     /// a time to come back.
     pub max_in_flight: usize,
+    /// Bytes of memory for all requests in progress. One request may use a third of it. It is raised if `max_body_bytes` or a bulk
+    /// limit needs more.
+    pub max_request_memory_bytes: usize,
     /// Connections at once, over both APIs; more are closed.
     pub max_connections: usize,
     /// How long the head of an HTTP request may take to arrive, and a connection may be idle before it, milliseconds. Longer than
@@ -182,6 +185,7 @@ impl Default for Options {
             max_bulk_rest: 1_000,
             max_body_bytes: 1 << 20,
             max_in_flight: 4_096,
+            max_request_memory_bytes: 384 << 20,
             max_connections: 10_000,
             // nginx and the balancers of clouds close after 60 s.
             header_read_ms: 90_000,
@@ -220,7 +224,7 @@ impl Options {
         }
         self.backup.schedule()?;
         let import = &self.import;
-        let bounds: [(&'static str, u64, u64); 22] = [
+        let bounds: [(&'static str, u64, u64); 23] = [
             ("backup.keep", self.backup.keep.into(), 10_000),
             ("deadline_ms", self.deadline_ms, 60_000),
             ("hedge_ms", self.hedge_ms, 60_000),
@@ -229,6 +233,7 @@ impl Options {
             ("max_bulk_rest", self.max_bulk_rest as u64, 100_000),
             ("max_body_bytes", self.max_body_bytes as u64, 64 << 20),
             ("max_in_flight", self.max_in_flight as u64, 1_000_000),
+            ("max_request_memory_bytes", self.max_request_memory_bytes as u64, 1 << 40),
             ("max_connections", self.max_connections as u64, 1_000_000),
             ("header_read_ms", self.header_read_ms, 600_000),
             ("max_connection_age_s", self.max_connection_age_s, 7 * 24 * 3_600),
@@ -265,6 +270,13 @@ impl Options {
             import: self.import.clone(),
             sync: self.sync.clone(),
         }
+    }
+
+    /// The memory for requests: enough for the largest one that the other settings allow.
+    pub fn request_memory(&self) -> usize {
+        self.max_request_memory_bytes
+            .max(12 * self.max_body_bytes)
+            .max(4_096 * self.max_bulk_grpc.max(self.max_bulk_rest))
     }
 
     /// Time for a check.

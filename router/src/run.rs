@@ -115,7 +115,7 @@ async fn run_on(
     let admin_key = read_key(&options.admin_key_file)?;
     let token_keys = match options.jwt.jwks.as_str() {
         "" => None,
-        jwks => Some(PublicKeys::open(jwks).await?),
+        jwks => Some(PublicKeys::open(jwks, &options.jwt.ca_file).await?),
     };
     let tokens = token_keys.clone().map(|keys| Tokens::new(options.jwt.clone(), keys));
     std::fs::create_dir_all(&options.spool_dir).map_err(|why| Error::Spool(options.spool_dir.clone(), why))?;

@@ -1,29 +1,30 @@
 //! Serves the two APIs on their listeners, within bounds: connections, the time for a request's head, and the end.
 
+use std::convert::Infallible;
 use std::io;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
-use axum::Extension;
 use axum::http::{HeaderValue, header};
-use axum::response::Response;
 use dnc_meta_client::CoalescedWrites;
-use dnc_pipeline::{Peer, Pipeline, Ticket};
+use dnc_pipeline::{ConnectionSlot, Peer, Pipeline, Ticket};
 use dnc_shortcut::call::Method;
 use dnc_shortcut::{Judge, Shortcut};
 use dnc_tls::{Port, Tls};
+use futures::future::BoxFuture;
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
+use hyper::body::Incoming;
 use hyper::server::conn::{http1, http2};
+use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
-use tower::Layer;
-use tower::util::MapResponse;
 
 use crate::api::grpc::{Services, ShortcutHandler};
 use crate::api::rest::App;
@@ -35,24 +36,34 @@ const KEEPALIVE: Duration = Duration::from_secs(20);
 /// Calls that one gRPC connection may have open.
 const MAX_STREAMS: u32 = 1_024;
 /// What may be under way to the router on one gRPC stream, and on one connection, bytes.
-const STREAM_BYTES: u32 = 1 << 20;
+pub const STREAM_BYTES: u32 = 1 << 20;
 const CONNECTION_BYTES: u32 = 8 << 20;
 const _: () =
     assert!(Method::Packed.max_message() < STREAM_BYTES as usize, "the shortcut lets nobody send more on a stream");
 /// Pause after a connection could not be taken, for want of file descriptors for example.
 const PAUSE: Duration = Duration::from_millis(50);
+/// The time that an anonymous connection has to finish its calls.
+const GRACE: Duration = Duration::from_secs(5);
 
 /// A connection that was taken in, and its place.
 pub struct Connection {
     socket: dnc_tls::Connection,
-    _permit: OwnedSemaphorePermit,
+    slot: Arc<ConnectionSlot>,
 }
 
 /// Where connections come from, and how they are secured.
-struct Door {
+struct Listener {
     listener: TcpListener,
     tls: Tls,
     port: Port,
+}
+
+/// How long a connection may stay open.
+#[derive(Clone, Copy, Default)]
+struct Lifetime {
+    max: Option<Duration>,
+    /// If keys are required and it has sent no valid one.
+    anonymous: Option<Duration>,
 }
 
 /// Serves gRPC until `stop`; then ends what is under way.
@@ -63,9 +74,10 @@ pub async fn serve_grpc(
     state: State,
     stop: CancellationToken,
 ) -> Result<(), Error> {
-    let (pipeline, age) = (&state.pipeline, Some(state.options.max_connection_age()));
+    let pipeline = &state.pipeline;
+    let age = Lifetime { max: Some(state.options.max_connection_age()), anonymous: Some(state.options.header_read()) };
     let services = |peer| TowerToHyperService::new(services.for_peer(peer));
-    let door = Door { listener, tls, port: Port::Grpc };
+    let listener = Listener { listener, tls, port: Port::Grpc };
     let mut server = http2::Builder::new(TokioExecutor::new());
     server
         .timer(TokioTimer::new())
@@ -84,13 +96,13 @@ pub async fn serve_grpc(
             let connection = Shortcut::new(CoalescedWrites::new(connection), judge);
             server.serve_connection(TokioIo::new(connection), services(peer))
         };
-        serve_all(door, pipeline, converse, |served| served.graceful_shutdown(), age, stop).await;
+        serve_all(listener, pipeline, converse, |served| served.graceful_shutdown(), age, stop).await;
     } else {
         let converse = |connection: Connection| {
             let services = services(connection.peer());
             server.serve_connection(TokioIo::new(CoalescedWrites::new(connection)), services)
         };
-        serve_all(door, pipeline, converse, |served| served.graceful_shutdown(), age, stop).await;
+        serve_all(listener, pipeline, converse, |served| served.graceful_shutdown(), age, stop).await;
     }
     Ok(())
 }
@@ -109,37 +121,43 @@ pub async fn serve_http(
 ) -> Result<(), Error> {
     let converse = |connection: Connection| {
         let old = Instant::now() + jittered(age);
-        let app = Extension(connection.peer()).layer(app.clone());
-        let app = MapResponse::new(app, move |mut response: Response| {
-            if Instant::now() >= old {
-                response.headers_mut().entry(header::CONNECTION).or_insert(HeaderValue::from_static("close"));
+        let client = Arc::new((app.clone(), connection.peer()));
+        let service = service_fn(move |request: hyper::Request<Incoming>| {
+            let client = Arc::clone(&client);
+            async move {
+                let mut response = client.0.respond(&client.1, request.map(axum::body::Body::new)).await;
+                if Instant::now() >= old {
+                    response.headers_mut().entry(header::CONNECTION).or_insert(HeaderValue::from_static("close"));
+                }
+                Ok::<_, Infallible>(response)
             }
-            response
         });
         http1::Builder::new()
             .timer(TokioTimer::new())
             .header_read_timeout(head)
-            .serve_connection(TokioIo::new(connection), TowerToHyperService::new(app))
+            // Most responses are small, and one buffer is cheaper to send than two.
+            .writev(false)
+            .serve_connection(TokioIo::new(connection), service)
             .with_upgrades()
     };
-    let door = Door { listener, tls, port: Port::Http };
-    serve_all(door, &pipeline, converse, |served| served.graceful_shutdown(), None, stop).await;
+    let listener = Listener { listener, tls, port: Port::Http };
+    serve_all(listener, &pipeline, converse, |served| served.graceful_shutdown(), Lifetime::default(), stop).await;
     Ok(())
 }
 
 /// Converses on each connection until `stop`, or until it is as old as one may get; then it is told to `end` with what is under way.
 async fn serve_all<F>(
-    door: Door,
+    listener: Listener,
     pipeline: &Pipeline,
     converse: impl Fn(Connection) -> F,
     end: fn(Pin<&mut F>),
-    age: Option<Duration>,
+    age: Lifetime,
     stop: CancellationToken,
 ) where
     F: Future<Output = hyper::Result<()>> + Send + 'static,
 {
     // Connections that do not converse yet: to agree on how they are secured can take some seconds.
-    let mut beginning = JoinSet::new();
+    let mut beginning = JoinSet::<Option<Connection>>::new();
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
@@ -147,18 +165,20 @@ async fn serve_all<F>(
             Some(_) = connections.join_next(), if !connections.is_empty() => {}
             Some(begun) = beginning.join_next(), if !beginning.is_empty() => {
                 if let Ok(Some(connection)) = begun {
-                    connections.spawn(finish(converse(connection), end, age.map(jittered), stop.clone()));
+                    let slot = Arc::clone(&connection.slot);
+                    connections.spawn(finish(converse(connection), end, slot, age, stop.clone()));
                 }
             }
-            (socket, permit) = accept(&door.listener, pipeline) => {
-                let (tls, port) = (door.tls.clone(), door.port);
+            (socket, slot) = accept(&listener.listener, pipeline) => {
+                let (tls, port) = (listener.tls.clone(), listener.port);
                 beginning.spawn(async move {
-                    Some(Connection { socket: tls.accept(socket, port).await?, _permit: permit })
+                    let socket = slot.evicted.run_until_cancelled(tls.accept(socket, port)).await??;
+                    Some(Connection { socket, slot: Arc::new(slot) })
                 });
             }
         }
     }
-    drop((door, beginning));
+    drop((listener, beginning));
     while connections.join_next().await.is_some() {}
 }
 
@@ -167,25 +187,38 @@ fn jittered(age: Duration) -> Duration {
     age.mul_f64(rand::random_range(0.8..=1.0))
 }
 
-/// Serves one connection until its caller leaves, or until `stop` or its `age` comes and what is under way is answered.
+/// Serves one connection until its client leaves or it is evicted. At `stop` or the end of its lifetime, it is closed gracefully.
 async fn finish<F: Future<Output = hyper::Result<()>>>(
     served: F,
     end: fn(Pin<&mut F>),
-    age: Option<Duration>,
+    slot: Arc<ConnectionSlot>,
+    lifetime: Lifetime,
     stop: CancellationToken,
 ) {
-    let mut served = pin!(served);
-    let old = async {
-        match age {
-            Some(age) => tokio::time::sleep(age).await,
-            None => std::future::pending().await,
-        }
+    let (mut served, mut evicted) = (pin!(served), pin!(slot.evicted.cancelled()));
+    let anonymous_after = async |time: Option<Duration>| {
+        sleep_if(time).await;
+        sleep_if(slot.is_anonymous().then_some(Duration::ZERO)).await;
     };
+    // Polled only when one of them wakes the task, instead of with every request.
+    let mut due: FuturesUnordered<BoxFuture<'_, ()>> = [
+        stop.cancelled().boxed(),
+        slot.evicted.cancelled().boxed(),
+        sleep_if(lifetime.max.map(jittered)).boxed(),
+        anonymous_after(lifetime.anonymous).boxed(),
+    ]
+    .into_iter()
+    .collect();
     let ended = tokio::select! {
+        biased;
         ended = served.as_mut() => ended,
-        () = async { tokio::select! { () = stop.cancelled() => (), () = old => () } } => {
+        _ = due.next() => {
             end(served.as_mut());
-            served.await
+            tokio::select! {
+                ended = served => ended,
+                () = &mut evicted => return,
+                () = anonymous_after(lifetime.anonymous.and(Some(GRACE))) => return,
+            }
         }
     };
     if let Err(error) = ended {
@@ -194,12 +227,19 @@ async fn finish<F: Future<Output = hyper::Result<()>>>(
     }
 }
 
+async fn sleep_if(time: Option<Duration>) {
+    match time {
+        Some(time) => tokio::time::sleep(time).await,
+        None => std::future::pending().await,
+    }
+}
+
 /// The next connection for which there is a place; the others are closed.
-async fn accept(listener: &TcpListener, pipeline: &Pipeline) -> (TcpStream, OwnedSemaphorePermit) {
+async fn accept(listener: &TcpListener, pipeline: &Pipeline) -> (TcpStream, ConnectionSlot) {
     loop {
         match listener.accept().await {
-            Ok((socket, _)) => {
-                if let Some(place) = pipeline.admit_connection() {
+            Ok((socket, address)) => {
+                if let Some(place) = pipeline.admit_connection(Some(address)) {
                     return (socket, place);
                 }
             }
@@ -216,7 +256,7 @@ async fn accept(listener: &TcpListener, pipeline: &Pipeline) -> (TcpStream, Owne
 impl Connection {
     /// Who is at the other end.
     fn peer(&self) -> Arc<Peer> {
-        Arc::new(Peer::new(self.socket.info().address))
+        Arc::clone(&self.slot.peer)
     }
 }
 
@@ -260,7 +300,6 @@ impl AsyncWrite for Connection {
 mod tests {
     use std::net::SocketAddr;
 
-    use axum::routing::get;
     use dnc_cluster::testing::Fake;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::time::timeout;
@@ -278,8 +317,8 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let address = listener.local_addr().expect("bound");
         let options = Options { max_connections: 1, ..Options::default() };
-        let pipeline = State::new(Fake::founded().into(), Arc::new(options), CancellationToken::new()).pipeline.clone();
-        let app = App::trim_trailing_slash(axum::Router::new().route("/", get(async || "well")));
+        let state = State::new(Fake::founded().into(), Arc::new(options), CancellationToken::new());
+        let (pipeline, app) = (state.pipeline.clone(), crate::api::rest::router(state, Arc::new(String::new)));
         let stop = CancellationToken::new();
         let served = tokio::spawn(serve_http(listener, Tls::clear(), app, pipeline, head, age, stop.clone()));
         (address, stop, served)
@@ -297,20 +336,20 @@ mod tests {
     async fn a_caller_that_does_not_say_what_it_wants_is_not_waited_for() {
         let (address, _stop, _served) = serve(Duration::from_millis(50), LONG).await;
         let mut slow = TcpStream::connect(address).await.expect("connects");
-        slow.write_all(b"GET / HTTP/1.1\r\nhost:").await.expect("sent");
-        assert!(!heard(&mut slow).await.contains("well"));
+        slow.write_all(b"GET /healthz HTTP/1.1\r\nhost:").await.expect("sent");
+        assert!(!heard(&mut slow).await.contains("ok\n"));
     }
 
     #[tokio::test]
     async fn a_connection_beyond_the_bound_is_closed_and_one_that_ends_makes_room() {
         let (address, stop, served) = serve(LONG, LONG).await;
-        let ask = b"GET / HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n";
+        let ask = b"GET /healthz HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n";
         let mut first = TcpStream::connect(address).await.expect("connects");
         first.write_all(&ask[..10]).await.expect("sent");
         let mut second = TcpStream::connect(address).await.expect("connects");
         assert_eq!(heard(&mut second).await, "");
         first.write_all(&ask[10..]).await.expect("sent");
-        assert!(heard(&mut first).await.ends_with("well"));
+        assert!(heard(&mut first).await.ends_with("ok\n"));
         stop.cancel();
         timeout(LONG, served).await.expect("ends in time").expect("no panic").expect("no error");
     }
@@ -319,8 +358,8 @@ mod tests {
     async fn an_old_connection_gets_its_answer_and_is_told_that_it_ends() {
         let (address, _stop, _served) = serve(2 * LONG, Duration::ZERO).await;
         let mut socket = TcpStream::connect(address).await.expect("connects");
-        socket.write_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n").await.expect("sent");
+        socket.write_all(b"GET /healthz HTTP/1.1\r\nhost: x\r\n\r\n").await.expect("sent");
         let answer = heard(&mut socket).await;
-        assert!(answer.contains("connection: close") && answer.ends_with("well"), "{answer}");
+        assert!(answer.contains("connection: close") && answer.ends_with("ok\n"), "{answer}");
     }
 }

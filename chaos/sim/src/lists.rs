@@ -103,6 +103,7 @@ fn content(load: &Load, seals: &[Seal]) -> Content {
         numbers,
         by_area,
         checksum: seals.iter().fold(0, |sum, seal| sum.wrapping_add(seal.checksum)),
+        additions: Default::default(),
         unconfirmed: BTreeSet::new(),
         report: LoadReport::default(),
     }

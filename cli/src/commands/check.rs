@@ -206,6 +206,8 @@ impl Outcome {
                 let rows: Vec<Vec<String>> = answers.iter().map(row).collect();
                 output::table(&["NUMBER", "VERDICT", "WHY", "EVIDENCE"], &rows)?;
                 missing(answers).iter().for_each(output::note);
+                let notes: std::collections::BTreeSet<_> = answers.iter().flat_map(|answer| &answer.notes).collect();
+                notes.into_iter().for_each(|note| output::note(format_args!("note: {note}")));
                 Ok(())
             }
         }

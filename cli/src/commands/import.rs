@@ -48,9 +48,17 @@ pub struct Import {
     /// an area without a number.
     #[arg(long, conflicts_with = "dry_run")]
     force: bool,
-    /// Add the numbers to what is there, and take none off. For partner, litigation and wireless lists only.
+    /// Add the numbers to what is there, and take none off. For partner, litigation and wireless lists only. A litigation registry
+    /// keeps them when its list is replaced.
     #[arg(long)]
     add: bool,
+    /// Take the numbers off a litigation list to which they were added with --add.
+    #[arg(long, conflicts_with_all = ["add", "list_date"])]
+    remove: bool,
+    /// Confirm that the publisher's list is unchanged. Without this, a federal or state file with the same bytes as an earlier one
+    /// keeps the earlier date.
+    #[arg(long)]
+    confirm_unchanged: bool,
     /// Read the files as ftc_flat, digits, xml, csv, vcard, change or mapped, instead of as the registry's settings say.
     #[arg(long, value_name = "FORMAT", default_value = "")]
     format: String,
@@ -91,6 +99,8 @@ pub async fn run(asked: Import) -> Result<ExitCode> {
         national_digits: asked.national_digits,
         force: asked.force,
         add: asked.add,
+        remove: asked.remove,
+        confirm_unchanged: asked.confirm_unchanged,
         dry_run: asked.dry_run,
         rejects: asked.rejects.is_some(),
     };
@@ -165,6 +175,12 @@ fn text(result: &ImportResult) -> Result<()> {
     }
     if result.failed > BAD_LINES_SHOWN as u64 {
         output::line(format_args!("bad lines: {} in all", shown(result.failed)))?;
+    }
+    if result.kept_additions > 0 {
+        output::line(format_args!(
+            "{} numbers that were added with --add are kept across loads",
+            shown(result.kept_additions)
+        ))?;
     }
     for file in &result.files {
         let covers = if file.covers.is_empty() { "everything".to_owned() } else { file.covers.join(", ") };

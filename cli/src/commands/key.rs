@@ -77,6 +77,9 @@ struct Rotate {
     /// How long it is good still: a minute at least.
     #[arg(long, value_name = "TIME", value_parser = seconds, default_value = "24h")]
     overlap: u64,
+    /// The new key expires when the old one would have.
+    #[arg(long, conflicts_with = "expires_in")]
+    keep_expiry: bool,
     /// When the new one ends, from now. It does not unless given.
     #[arg(long, value_name = "TIME", value_parser = seconds, default_value = "0s")]
     expires_in: u64,
@@ -141,8 +144,14 @@ async fn create(asked: Create) -> Result<()> {
 
 async fn rotate(asked: Rotate) -> Result<()> {
     let client = super::client(&asked.caller)?;
-    let request = RotateKeyRequest { id: asked.id, overlap: asked.overlap, expires_in: asked.expires_in };
+    let request = RotateKeyRequest {
+        id: asked.id,
+        overlap: asked.overlap,
+        expires_in: asked.expires_in,
+        keep_expiry: asked.keep_expiry,
+    };
     let made = client.rotate_key(request).await.map_err(explain).context("rotate the key")?;
+    made.notes.iter().for_each(output::warning);
     show(&made, &asked.shown, &asked.caller)
 }
 

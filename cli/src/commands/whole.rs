@@ -18,10 +18,10 @@ pub enum Whole {
 // === impl Whole ===
 
 impl Whole {
-    /// Into this file, or to standard output if there is none or it is `-`.
+    /// Into this file, or to standard output if there is none or it is `-`. Only its owner can read the file.
     pub fn create(path: Option<PathBuf>) -> Result<Whole> {
         let Some(path) = path else { return Ok(Whole::Stdout) };
-        Whole::with_mode(path, 0o666)
+        Whole::with_mode(path, 0o600)
     }
 
     /// Into a file with these permissions, less the umask.

@@ -77,7 +77,7 @@ impl Connection {
 
     fn client(&self) -> Result<Client> {
         let ca = self.ca.as_ref().map(CaFile::new);
-        let mut client = Client::trusting(&self.routers, ca.as_ref())?;
+        let mut client = Client::trusting(&self.routers, ca.as_ref())?.on_default_tenant(warn_of_default_tenant);
         if let Some(tenant) = &self.tenant {
             client = client.for_tenant(tenant)?;
         }
@@ -86,6 +86,13 @@ impl Connection {
         }
         Ok(client)
     }
+}
+
+fn warn_of_default_tenant() {
+    static ONCE: std::sync::Once = std::sync::Once::new();
+    ONCE.call_once(|| {
+        crate::output::note("warning: no tenant was given, so this is for the tenant `default`; name one with --tenant")
+    });
 }
 
 /// What a command is told, or else what its context says. A flag may differ from that; a variable that does may have been forgotten.

@@ -49,7 +49,7 @@ use std::time::Duration;
 
 use dnc_proto::v1::check_service_client::CheckServiceClient;
 use dnc_proto::v1::registry_service_client::RegistryServiceClient;
-use dnc_proto::{TENANT_KEY, v1};
+use dnc_proto::{TENANT_DEFAULTED_KEY, TENANT_KEY, v1};
 pub use dnc_tls::CaFile;
 use futures::Stream;
 use tonic::metadata::{Ascii, MetadataValue};
@@ -79,6 +79,7 @@ pub struct Client {
     authorization: Option<MetadataValue<Ascii>>,
     /// How long bulks of opt-outs are tried.
     bulks: Policy,
+    on_default_tenant: fn(),
 }
 
 /// Why there is no answer.
@@ -183,6 +184,7 @@ impl Client {
             tenant: None,
             authorization: None,
             bulks: retry::STANDARD,
+            on_default_tenant: || {},
         })
     }
 
@@ -203,6 +205,12 @@ impl Client {
     /// The same client, trying bulks of opt-outs and exemptions for so long until each item is settled.
     pub fn with_patience(self, total: Duration) -> Self {
         Self { bulks: Policy { total, ..retry::STANDARD }, ..self }
+    }
+
+    /// The same client, which calls `warn` whenever a cluster with several tenants serves a request for the default tenant because
+    /// the request names none.
+    pub fn on_default_tenant(self, warn: fn()) -> Self {
+        Self { on_default_tenant: warn, ..self }
     }
 
     /// May this number be called?
@@ -230,7 +238,7 @@ impl Client {
     ) -> Result<Streaming<v1::CheckResponse>, Error> {
         let channel = self.routers.first_alive(CONNECT).await?;
         let response = checks(channel).check_stream(self.named(requests)).await?;
-        Ok(response.into_inner())
+        Ok(self.message(response))
     }
 
     /// Makes one attempt, on the first router that is ready.
@@ -245,7 +253,7 @@ impl Client {
     {
         let mut request = self.named(message);
         request.set_timeout(timeout);
-        Ok(send(self.routers.first_alive(CONNECT).await?, request).await?.into_inner())
+        Ok(self.message(send(self.routers.first_alive(CONNECT).await?, request).await?))
     }
 
     /// Makes a call to which any answer is final.
@@ -277,12 +285,19 @@ impl Client {
             request.set_timeout(limit);
             let sent = send(channel, request);
             async move {
-                let answer = sent.await?.into_inner();
+                let answer = self.message(sent.await?);
                 let missing = missing(&answer);
                 Ok(Tried::scored(answer, missing))
             }
         };
         self.routers.run(policy, attempt).await
+    }
+
+    fn message<R>(&self, response: Response<R>) -> R {
+        if response.metadata().contains_key(TENANT_DEFAULTED_KEY) {
+            (self.on_default_tenant)();
+        }
+        response.into_inner()
     }
 
     /// A request that names the tenant, and who calls.

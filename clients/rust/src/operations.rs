@@ -46,6 +46,6 @@ impl Client {
         request: v1::ExportAuditRequest,
     ) -> Result<Streaming<v1::ExportAuditResponse>, Error> {
         let router = AuditServiceClient::new(self.routers.first_alive(CONNECT).await?);
-        Ok(router.max_decoding_message_size(MAX_ANSWER_BYTES).export_audit(self.named(request)).await?.into_inner())
+        Ok(self.message(router.max_decoding_message_size(MAX_ANSWER_BYTES).export_audit(self.named(request)).await?))
     }
 }

@@ -104,7 +104,7 @@ impl Client {
         request: v1::ExportSuppressionsRequest,
     ) -> Result<Streaming<v1::ExportSuppressionsResponse>, Error> {
         let channel = self.routers.first_alive(CONNECT).await?;
-        Ok(suppressions(channel).export_suppressions(self.named(request)).await?.into_inner())
+        Ok(self.message(suppressions(channel).export_suppressions(self.named(request)).await?))
     }
 
     /// Takes in a file that was exported, and tells how many bytes of it are sent. Not repeated when the router goes
@@ -144,7 +144,7 @@ impl Client {
             Ok(())
         };
         let request = self.named(ReceiverStream::new(parts));
-        let receiving = async { Ok(suppressions(channel).import_suppressions(request).await?.into_inner()) };
+        let receiving = async { Ok(self.message(suppressions(channel).import_suppressions(request).await?)) };
         tokio::pin!(sending, receiving);
         tokio::select! {
             // The router can refuse before all is sent; then sending ends by itself.

@@ -72,7 +72,13 @@ impl KeyRecord {
 
     /// Whoever has it.
     pub fn principal(&self) -> Principal {
-        Principal { key: Some(self.id), name: self.name.clone(), tenant: self.tenant, role: self.role }
+        Principal {
+            key: Some(self.id),
+            name: self.name.clone(),
+            tenant: self.tenant,
+            role: self.role,
+            other_roles: Vec::new(),
+        }
     }
 }
 

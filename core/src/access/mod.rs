@@ -88,6 +88,8 @@ pub struct Principal {
     pub tenant: Option<TenantId>,
     /// What it is for.
     pub role: Role,
+    /// The further roles of a token that has several. Their permissions add up.
+    pub other_roles: Vec<Role>,
 }
 
 /// Why somebody may not do what they ask for.
@@ -192,13 +194,18 @@ impl fmt::Display for Permission {
 impl Principal {
     /// An admin of the whole cluster who has no key of the catalog.
     pub fn admin(name: &str) -> Principal {
-        Principal { key: None, name: name.into(), tenant: None, role: Role::Admin }
+        Principal { key: None, name: name.into(), tenant: None, role: Role::Admin, other_roles: Vec::new() }
+    }
+
+    /// All of their roles.
+    pub fn roles(&self) -> impl Iterator<Item = Role> {
+        std::iter::once(self.role).chain(self.other_roles.iter().copied())
     }
 
     /// Whether they may do what needs this.
     pub fn check(&self, needed: Access) -> Result<(), Denied> {
         let Access { permission, reach } = needed;
-        if !self.role.permissions().contains(&permission) {
+        if !self.roles().any(|role| role.permissions().contains(&permission)) {
             return Err(Denied::Permission { role: self.role, permission });
         }
         if reach == Reach::Cluster && self.tenant.is_some() {
@@ -229,7 +236,7 @@ mod tests {
     const ACME: Option<TenantId> = Some(TenantId(7));
 
     fn key(role: Role, tenant: Option<TenantId>) -> Principal {
-        Principal { key: Some(KeyId(1)), name: "k".into(), tenant, role }
+        Principal { key: Some(KeyId(1)), name: "k".into(), tenant, role, other_roles: Vec::new() }
     }
 
     #[test]

@@ -12,7 +12,7 @@ use crate::ids::{NodeId, RegistryId, RequestId, TenantId, VersionId};
 use crate::registry::{Claim, Content, RegistryKind, Settings, SyncRecord};
 use crate::release::Release;
 use crate::rule::Rule;
-use crate::tenant::Terms;
+use crate::tenant::{SettingsPatch, Terms};
 use crate::webhook::Webhook;
 
 /// Where a node listens, each as `host:port`.
@@ -346,6 +346,9 @@ pub enum Change {
         /// Its name.
         name: String,
     },
+    /// Changes settings of a tenant. From feature level 5 it replaces `UpdateTenant`, `SetAuditPolicy` and `SetRollout`, which remain
+    /// for older logs and for clusters that are being upgraded.
+    PatchTenant(Box<SettingsPatch>),
 }
 
 /// A registry to be added.

@@ -221,6 +221,9 @@ pub enum Refusal {
     /// Another webhook has this name.
     #[error("there is a webhook of this name already")]
     WebhookNameTaken,
+    /// A tenant has its share of a limit.
+    #[error("this tenant has used its share of the cluster's {0}; remove some that are no longer needed")]
+    ShareUsed(String),
 }
 
 // === impl Refusal ===

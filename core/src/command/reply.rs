@@ -173,6 +173,12 @@ pub enum ShardRefusal {
     /// A value of a cell that was made from an earlier one.
     #[error("another router has changed it meanwhile")]
     Overtaken,
+    /// An exemption that an earlier file of its source withdrew.
+    #[error(
+        "not applied: a newer file withdrew this exemption, dated {0}. Restoring it needs a later date, `restore_withdrawn` in an \
+         import, or `force` for a single number"
+    )]
+    Withdrawn(Date),
 }
 
 // === impl Changed ===

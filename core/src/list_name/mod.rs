@@ -1,5 +1,6 @@
 //! What a list says about itself, above all by its file's name.
 
+mod date;
 mod pattern;
 
 use std::collections::BTreeSet;
@@ -7,6 +8,7 @@ use std::collections::BTreeSet;
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
+pub use self::date::{date_in_name, month_in_name};
 pub use self::pattern::{BadNamePattern, NamePattern};
 use crate::area::Area;
 

@@ -4,6 +4,7 @@
 //! three answers: an area is known to lie in a place, or to lie elsewhere, or neither. Whatever leads to CLEAR asks for
 //! the first.
 
+mod names;
 mod regions;
 mod table;
 

@@ -21,7 +21,7 @@ pub use self::objection::Objection;
 pub use self::settings::{Fetch, Guard, KEEP_VERSIONS, MAX_LIST_AGE_DAYS, Reading, Schedule, SealedKey, Settings};
 pub use self::states::StateList;
 pub use self::sync::{Claim, MAX_HISTORY, Outcome, SyncRecord, SyncState, Trigger};
-pub use self::version::{Content, Coverage, Extent, LoadReport, Source, Version, VersionState};
+pub use self::version::{Additions, Content, Coverage, Extent, LoadReport, Source, Version, VersionState};
 pub use self::waiver::{MAX_WAIVERS, Waiver, end_where_covered};
 use crate::ids::{RegistryId, TenantId, VersionId};
 
@@ -146,6 +146,11 @@ impl RegistryKind {
     /// Whether its lists grow too old for a call.
     pub fn ages(self) -> bool {
         self.is_official() || self == RegistryKind::Litigation
+    }
+
+    /// Whether each tenant must either subscribe to a shared registry of this kind or decline it.
+    pub fn needs_decision(self) -> bool {
+        matches!(self, RegistryKind::State | RegistryKind::Litigation)
     }
 
     /// Whether entries change one by one; otherwise they come as versions.

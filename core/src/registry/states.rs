@@ -1,4 +1,4 @@
-//! How the states keep their lists, where that is known: the defaults of their registries.
+//! How states and countries keep their lists, where that is known: the defaults of their registries.
 //!
 //! As of December 2026, from the pages and statutes that are named beside each row. Laws change: whoever relies on a row
 //! looks it up. A state that is not here has a list of at most 31 days, and no relationship lifts its listings.
@@ -6,6 +6,7 @@
 use super::{MAX_LIST_AGE_DAYS, Registry, RegistryKind, Settings};
 use crate::exemption::Months;
 use crate::place::Place;
+use crate::release::TENANT_ISOLATION;
 
 /// Days for which a list is the current one where the state publishes each quarter: from 1 July or 1 October to the next.
 const QUARTER: u16 = 92;
@@ -90,6 +91,24 @@ const fn row(
     StateList { state, max_age_days, published, months: Months { purchase, inquiry }, relationships }
 }
 
+/// The EBR periods and the list age of a country's registry. Only the US and Canada exempt a business relationship.
+fn country_defaults(settings: &Settings) -> (Months, u16) {
+    let none = Months { purchase: 0, inquiry: 0 };
+    let country = Place::of_registry(RegistryKind::Federal, settings).map(|place| place.to_string());
+    match country.as_deref().unwrap_or_default() {
+        "US" | "CA" => (Months::default(), MAX_LIST_AGE_DAYS),
+        // Telephone Preference Service.
+        "GB" => (none, 28),
+        // Do Not Call Register (ACMA).
+        "AU" => (none, 30),
+        // DNC Registry (PDPC).
+        "SG" => (none, 21),
+        // Registro pubblico delle opposizioni.
+        "IT" => (none, 15),
+        _ => (none, MAX_LIST_AGE_DAYS),
+    }
+}
+
 // === impl StateList ===
 
 impl StateList {
@@ -105,15 +124,25 @@ impl StateList {
 // === impl Registry ===
 
 impl Registry {
-    /// Release 0.1 counted business relationships in every state as the federation does. Where nobody said otherwise, what is known
-    /// of the state counts. Says whether that changed anything.
-    pub fn tell_state_apart(&mut self) -> bool {
-        let is_usual = self.kind == RegistryKind::State && self.settings.exemption_months == Months::default();
-        if is_usual {
-            self.settings.exemption_months = StateList::of(&self.settings).months;
-            self.edition += 1;
+    /// Replaces the US federal defaults that a registry got before this feature level, unless they were changed. Level 1 brought the
+    /// rules of states, and level 5 those of other countries. Returns whether that changed anything.
+    pub fn correct_defaults(&mut self, level: u32) -> bool {
+        let (old, settings) = (Settings::default(), &mut self.settings);
+        let before = (settings.exemption_months, settings.max_age_days);
+        let (months, max_age_days) = match (level, self.kind) {
+            (1, RegistryKind::State) => (StateList::of(settings).months, old.max_age_days),
+            (TENANT_ISOLATION, RegistryKind::Federal) => country_defaults(settings),
+            _ => return false,
+        };
+        if settings.exemption_months == old.exemption_months {
+            settings.exemption_months = months;
         }
-        is_usual
+        if settings.max_age_days == old.max_age_days {
+            settings.max_age_days = max_age_days;
+        }
+        let is_changed = before != (settings.exemption_months, settings.max_age_days);
+        self.edition += u64::from(is_changed);
+        is_changed
     }
 }
 
@@ -122,12 +151,17 @@ impl Registry {
 impl Settings {
     /// What a registry has of which nobody said more than its kind and its jurisdiction.
     pub fn usual(kind: RegistryKind, jurisdiction: &str) -> Settings {
-        let settings = Settings { jurisdiction: jurisdiction.into(), ..Settings::default() };
-        if kind != RegistryKind::State {
-            return settings;
-        }
-        let list = StateList::of(&settings);
-        Settings { max_age_days: list.max_age_days, exemption_months: list.months, ..settings }
+        Settings { jurisdiction: jurisdiction.into(), ..Settings::default() }.with_defaults_of_place(kind)
+    }
+
+    /// These settings with the list age and the EBR periods of their state or country.
+    pub fn with_defaults_of_place(self, kind: RegistryKind) -> Settings {
+        let (exemption_months, max_age_days) = match kind {
+            RegistryKind::State => (StateList::of(&self).months, StateList::of(&self).max_age_days),
+            RegistryKind::Federal => country_defaults(&self),
+            _ => return self,
+        };
+        Settings { max_age_days, exemption_months, ..self }
     }
 
     /// The same for another jurisdiction: what was usual for the one before becomes what is usual for this one.
@@ -167,7 +201,10 @@ mod tests {
             assert_eq!(usual(RegistryKind::State, nobody_knows), (31, 0, 0), "{nobody_knows}");
         }
         // India, and no state.
-        assert_eq!(usual(RegistryKind::Federal, "IN"), (31, 18, 3));
+        assert_eq!(usual(RegistryKind::Federal, "IN"), (31, 0, 0));
+        for (country, expected) in [("", (31, 18, 3)), ("CA", (31, 18, 3)), ("UK", (28, 0, 0)), ("SG", (21, 0, 0))] {
+            assert_eq!(usual(RegistryKind::Federal, country), expected, "{country}");
+        }
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Versions of bulk registries: what each covers, what it was made from, and how far it has come.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
@@ -8,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::{Moment, Objection};
 use crate::area::Area;
 use crate::ids::VersionId;
+use crate::number::PhoneNumber;
 
 /// Where one area's part of a version comes from. This is evidence: it is kept as long as the version is.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -90,7 +92,13 @@ pub struct Content {
     pub unconfirmed: BTreeSet<Area>,
     /// What loading it changed.
     pub report: LoadReport,
+    /// In a litigation registry, the numbers that later loads keep.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub additions: Arc<Additions>,
 }
+
+/// Numbers that were added to a list by hand, each with whether the vendor's list has it too.
+pub type Additions = BTreeMap<PhoneNumber, bool>;
 
 /// What a load changed against the version that it was made from.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -7,7 +7,7 @@ use jiff::civil::Date;
 use crate::number::PhoneNumber;
 use crate::registry::{RegistryKind, Source};
 use crate::tenant::Tenant;
-use crate::view::{Presence, View, ViewRegistry};
+use crate::view::{Presence, Reach, View, ViewRegistry};
 
 /// A list without which a number is not CLEAR.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -44,6 +44,13 @@ pub enum Fault {
         /// Days that it is older than it may be.
         days: i64,
     },
+    /// The list is dated in the future, so its age is unknown.
+    Future {
+        /// Its own date.
+        list_date: Date,
+    },
+    /// The registry lists the number, and the tenant has neither subscribed to it for the number's area code nor declined it.
+    Undecided,
 }
 
 /// The lists that are missing for one number and tenant, gathered while its registries are gone through.
@@ -55,36 +62,47 @@ pub(super) struct Search<'a> {
     /// Whether a federal list of the number's country covers it, and is fresh.
     federal: bool,
     found: Vec<Missing>,
+    waivers: Vec<String>,
 }
 
 // === impl Search ===
 
 impl<'a> Search<'a> {
     pub(super) fn new(view: &'a View, tenant: &'a Tenant, number: PhoneNumber, today: Date) -> Self {
-        Search { view, tenant, number, today, federal: false, found: Vec::new() }
+        Search { view, tenant, number, today, federal: false, found: Vec::new(), waivers: Vec::new() }
     }
 
     /// A registry that answers the tenant covers the number, or must.
     #[inline]
     pub(super) fn note(&mut self, registry: &ViewRegistry) {
-        let area = self.number.area();
-        match registry.source(self.number) {
-            Some(source) if registry.kind.ages() => match self.late(registry, source) {
-                None => self.federal |= registry.kind == RegistryKind::Federal && registry.reach.place.is_some(),
-                Some(fault) if registry.reach.owes(area) => self.add(registry, fault, false),
-                Some(_) => {}
-            },
-            Some(_) => {}
-            None if registry.reach.owes(area) => self.add(registry, absence(registry), false),
-            None if registry.reach.shares(area) && !self.others_cover(registry) => {
-                self.add(registry, absence(registry), false);
-            }
-            None => {}
+        let is_fresh = registry.source(self.number).is_some_and(|source| self.late(registry, source).is_none());
+        self.federal |= is_fresh && registry.kind == RegistryKind::Federal && registry.reach.place.is_some();
+        if is_fresh {
+            return;
+        }
+        if let Some(fault) = self.fault(registry, &registry.reach) {
+            self.add(registry, fault, false);
+        } else if let Some((waiver, without)) = registry.reach.waiver(self.number.area())
+            && self.fault(registry, without).is_some()
+        {
+            let (name, because) = (&registry.name, &waiver.because);
+            self.waivers
+                .push(format!("registry {name} has no current list for this area code, which is waived: {because}"));
         }
     }
 
-    /// All that is missing, with what the tenant requires.
-    pub(super) fn finish(mut self) -> Vec<Missing> {
+    /// What is wrong with a registry's list for the number, if the registry has this reach.
+    fn fault(&self, registry: &ViewRegistry, reach: &Reach) -> Option<Fault> {
+        let area = self.number.area();
+        match registry.source(self.number) {
+            Some(source) => self.late(registry, source).filter(|_| registry.kind.ages() && reach.owes(area)),
+            None if reach.owes(area) || (reach.shares(area) && !self.others_cover(registry)) => Some(absence(registry)),
+            None => None,
+        }
+    }
+
+    /// All that is missing, including what the tenant requires; and a note for each waiver without which more would be missing.
+    pub(super) fn finish(mut self) -> (Vec<Missing>, Vec<String>) {
         let requires = &self.tenant.terms.requires;
         if requires.federal && !self.federal {
             self.require_federal();
@@ -101,7 +119,7 @@ impl<'a> Search<'a> {
                 }),
             }
         }
-        self.found
+        (self.found, self.waivers)
     }
 
     /// A registry that the tenant requires by its name.
@@ -160,6 +178,9 @@ impl<'a> Search<'a> {
 
     #[inline]
     fn late(&self, registry: &ViewRegistry, source: &Source) -> Option<Fault> {
+        if source.list_date > self.today {
+            return Some(Fault::Future { list_date: source.list_date });
+        }
         let days = source.age_days(self.today) - i64::from(registry.max_age_days);
         (days > 0).then_some(Fault::Stale { list_date: source.list_date, days })
     }
@@ -199,6 +220,14 @@ impl Missing {
             Fault::NotHeld => {
                 return format!("if the tenant may use the list: dnc tenant update TENANT --holds {name}=AREA");
             }
+            Fault::Undecided => {
+                return format!(
+                    "subscribe with dnc tenant update TENANT --holds {name}=all, or do without it: dnc tenant update TENANT --declines {name}"
+                );
+            }
+            Fault::Future { .. } => {
+                format!("load it again with the right date: dnc import --registry {name} --force FILE")
+            }
             Fault::NoPlace => return format!("say it: dnc registry update {name} --jurisdiction CODE"),
             Fault::Disabled => format!("enable it: dnc registry update {name} --enabled true"),
             Fault::NeverLoaded | Fault::NotCovered => format!("load one: dnc import --registry {name} FILE"),
@@ -218,6 +247,10 @@ impl fmt::Display for Missing {
         match self.fault {
             Fault::NoRegistry => write!(f, "there is no {} registry of the number's country", self.kind),
             Fault::NotHeld => write!(f, "the tenant does not hold registry {name} for the number's area"),
+            Fault::Undecided => {
+                write!(f, "the number is on registry {name}, which the tenant has neither subscribed to nor declined")
+            }
+            Fault::Future { list_date } => write!(f, "the list of registry {name} is dated in the future, {list_date}"),
             Fault::NoPlace => write!(f, "registry {name} does not say which country its list is of"),
             Fault::Disabled => write!(f, "registry {name} must cover the number, and is disabled"),
             Fault::NeverLoaded => write!(f, "registry {name} must cover the number, and never had a list"),
@@ -237,12 +270,12 @@ impl Fault {
     pub fn as_str(self) -> &'static str {
         match self {
             Fault::NoRegistry => "no_registry",
-            Fault::NotHeld => "not_held",
+            Fault::NotHeld | Fault::Undecided => "not_held",
             Fault::NoPlace => "no_jurisdiction",
             Fault::Disabled => "disabled",
             Fault::NeverLoaded => "never_loaded",
             Fault::NotCovered => "not_covered",
-            Fault::Stale { .. } => "stale",
+            Fault::Stale { .. } | Fault::Future { .. } => "stale",
         }
     }
 }

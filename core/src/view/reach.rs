@@ -6,7 +6,7 @@
 use super::areas::Areas;
 use crate::area::Area;
 use crate::place::Place;
-use crate::registry::{Coverage, Extent, Registry, RegistryKind, Settings};
+use crate::registry::{Coverage, Extent, Registry, RegistryKind, Settings, Waiver};
 
 /// What a registry speaks for, and what it owes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,6 +21,8 @@ pub struct Reach {
     owes: Areas,
     /// Its place, if it is the list of one and nobody waived it.
     shares: Areas,
+    /// The waivers, if there are any, and the reach that the registry would have without them.
+    waived: Option<Box<(Vec<Waiver>, Reach)>>,
 }
 
 /// Whether a registry can cover anything.
@@ -41,6 +43,20 @@ pub enum Presence {
 impl Reach {
     /// The reach of a registry of the catalog.
     pub fn of(registry: &Registry) -> Reach {
+        let Settings { waivers, .. } = &registry.settings;
+        let without = || Reach::with_settings(registry, &Settings { waivers: Vec::new(), ..registry.settings.clone() });
+        let waived = (!waivers.is_empty()).then(|| Box::new((waivers.clone(), without())));
+        Reach { waived, ..Reach::with_settings(registry, &registry.settings) }
+    }
+
+    /// The waiver for an area, and the reach without any waiver.
+    #[inline]
+    pub fn waiver(&self, area: Area) -> Option<(&Waiver, &Reach)> {
+        let (waivers, without) = self.waived.as_deref()?;
+        Some((waivers.iter().find(|waiver| waiver.contains(area))?, without))
+    }
+
+    fn with_settings(registry: &Registry, settings: &Settings) -> Reach {
         let presence = match registry.active {
             _ if registry.retired => Presence::Retired,
             _ if !registry.settings.enabled => Presence::Disabled,
@@ -49,14 +65,14 @@ impl Reach {
         };
         let active = registry.active_version().map(|(_, content)| content);
         let covers = active.map(|content| &content.coverage);
-        let mut reach = Reach::new(registry.kind, &registry.settings, presence, covers, &registry.once_covered());
+        let mut reach = Reach::new(registry.kind, settings, presence, covers, &registry.once_covered());
         if let Some(content) = active.filter(|content| !content.unconfirmed.is_empty()) {
             reach.covers = reach.covers.iter().filter(|area| !content.unconfirmed.contains(area)).collect();
         }
         if presence == Presence::Disabled {
             // People keep their numbers when they move, so the list of a state has some of other states too: these are not asked now.
             let held = active.into_iter().flat_map(|content| content.by_area.keys().copied());
-            reach.owes = reach.owes.iter().chain(held.filter(|area| !is_waived(&registry.settings, *area))).collect();
+            reach.owes = reach.owes.iter().chain(held.filter(|area| !is_waived(settings, *area))).collect();
         }
         reach
     }
@@ -100,6 +116,7 @@ impl Reach {
             },
             owes: once_covered.chain(once_everywhere.iter().flat_map(Areas::iter)).filter(owed).collect(),
             shares: its_place.iter().filter(owed).collect(),
+            waived: None,
         }
     }
 

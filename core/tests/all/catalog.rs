@@ -381,6 +381,7 @@ fn content(numbers: u8) -> Content {
         numbers: numbers.into(),
         by_area: BTreeMap::new(),
         checksum: 0,
+        additions: Default::default(),
         unconfirmed: BTreeSet::new(),
         report: LoadReport::default(),
     }

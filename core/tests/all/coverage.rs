@@ -95,6 +95,7 @@ impl Desk {
             numbers: 1,
             by_area: self.held.clone(),
             checksum: 0,
+            additions: Default::default(),
             unconfirmed: self.unconfirmed.clone(),
             report: LoadReport::default(),
         };

@@ -46,6 +46,7 @@ fn filled() -> Catalog {
             numbers: 5,
             by_area: Default::default(),
             checksum: 9,
+            additions: Default::default(),
             unconfirmed: BTreeSet::new(),
             report: LoadReport::default(),
         };

@@ -87,7 +87,7 @@ pub fn commands() -> Vec<ShardCommand> {
         },
         ShardCommand::Claim { request, content: 1 << 97 },
         ShardCommand::Unclaim { request },
-        ShardCommand::GrantMany { grants: vec![(number, exemption())] },
+        ShardCommand::GrantMany { grants: vec![(number, exemption())], restore_withdrawn: false },
         ShardCommand::RevokeMany { tenant, exemptions: vec![(number, RequestId(5))], removal: removal() },
         ShardCommand::Erase { number, tenant, dry_run: false },
         ShardCommand::Attributed {
@@ -98,5 +98,9 @@ pub fn commands() -> Vec<ShardCommand> {
         ShardCommand::Trim { through: Position { term: 2, index: 9 } },
         ShardCommand::SetCell(CellName::AuditHead, Cell { version: 3, bytes: vec![1, 2] }),
         ShardCommand::Publish(feed_entry(number)),
+        ShardCommand::Level5(Box::new(ShardCommand::GrantMany {
+            grants: vec![(number, exemption())],
+            restore_withdrawn: true,
+        })),
     ]
 }

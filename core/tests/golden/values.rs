@@ -110,6 +110,7 @@ fn content(coverage: Coverage) -> Content {
         numbers: 5,
         by_area: BTreeMap::from([(area("201"), 5)]),
         checksum: u64::MAX,
+        additions: Default::default(),
         unconfirmed: BTreeSet::new(),
         report,
     }
@@ -435,5 +436,28 @@ pub fn changes() -> Vec<Change> {
         Change::SetWebhook { tenant: TENANT, name: "crm".into(), webhook: webhook(true) },
         Change::SetWebhook { tenant: TENANT, name: "sms".into(), webhook: webhook(false) },
         Change::RemoveWebhook { tenant: TENANT, name: "crm".into() },
+        Change::PatchTenant(Box::new(dnc_core::tenant::SettingsPatch {
+            tenant: TENANT,
+            edition: Some(4),
+            terms: Some(terms()),
+            audit: Some(policy()),
+            rollout: [(RegistryId(1), "10".parse().ok()), (RegistryId(2), None)].into(),
+            options: Some(options()),
+        })),
     ]
+}
+
+fn options() -> dnc_core::tenant::TenantOptions {
+    let mut names = dnc_core::scope_name::DeclaredNames::default();
+    names.insert("North, Inc.");
+    let source = dnc_core::tenant::ExemptionSource { max_age_days: 3, imported_on: jiff::civil::date(2026, 12, 1) };
+    dnc_core::tenant::TenantOptions {
+        suspended: Some("unpaid".into()),
+        require_tenant: true,
+        declines: [RegistryId(2)].into(),
+        brands: names.clone(),
+        campaigns: names,
+        opt_outs_across_campaigns: true,
+        exemption_sources: [("shop".into(), source)].into(),
+    }
 }

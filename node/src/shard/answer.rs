@@ -219,8 +219,9 @@ fn read_standing(
                     found.live.push(LiveHit { at, finding });
                 }
             }
-            Effect::Exemption { tenant, ground, since, expires_ms } => {
-                let exemption = Exemption { id, tenant, ground, since, expires_ms, granted_ms: 0, details: Vec::new() };
+            Effect::Exemption { tenant, ground, since, expires_ms, ref source } => {
+                let details = Exemption::details_of_source(source);
+                let exemption = Exemption { id, tenant, ground, since, expires_ms, granted_ms: 0, details };
                 if !tail.ended.contains(&(at, tenant)) && !exemption.has_expired(now_ms) {
                     found.exemptions.push(ExemptHit { at, exemption });
                 }

@@ -33,7 +33,7 @@ pub struct Builder {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Effect {
     Suppression { registry: RegistryId, tenant: TenantId, scope: Scope, origin: Origin },
-    Exemption { tenant: TenantId, ground: Ground, since: Date, expires_ms: Option<u64> },
+    Exemption { tenant: TenantId, ground: Ground, since: Date, expires_ms: Option<u64>, source: Box<str> },
 }
 
 /// A change of what stands.
@@ -152,7 +152,7 @@ impl Effect {
     /// That of an exemption.
     pub fn of_exemption(exemption: &Exemption) -> Effect {
         let Exemption { tenant, ground, since, expires_ms, id: _, granted_ms: _, details: _ } = *exemption;
-        Effect::Exemption { tenant, ground, since, expires_ms }
+        Effect::Exemption { tenant, ground, since, expires_ms, source: exemption.source().into() }
     }
 
     fn name(&self, number: PhoneNumber, id: RequestId) -> LiveKey {
@@ -238,7 +238,13 @@ mod tests {
                 origin: Origin::Consumer,
             }
         } else {
-            Effect::Exemption { tenant, ground: Ground::Consent, since: Date::ZERO, expires_ms: Some(random.below(40)) }
+            Effect::Exemption {
+                tenant,
+                ground: Ground::Consent,
+                since: Date::ZERO,
+                expires_ms: Some(random.below(40)),
+                source: "".into(),
+            }
         };
         (number(random.below(NUMBERS)), RequestId([0, 1, 256, u128::MAX][random.below(4) as usize]), effect)
     }

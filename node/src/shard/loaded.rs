@@ -86,6 +86,17 @@ impl Loaded {
         self.names(number).into_iter().filter_map(meant).collect()
     }
 
+    /// The tenants that have an exemption for a number, in ascending order.
+    pub fn exempt_tenants(&self, number: PhoneNumber) -> Vec<TenantId> {
+        let tenant = |name| if let LiveKey::Exemption(name) = name { Some(name.tenant) } else { None };
+        self.names(number)
+            .into_iter()
+            .filter_map(tenant)
+            .collect::<std::collections::BTreeSet<_>>()
+            .into_iter()
+            .collect()
+    }
+
     /// Those of a tenant's exemptions.
     pub fn exemptions(&self, number: PhoneNumber, tenant: TenantId) -> Vec<ExemptionName> {
         let meant = |name| match name {

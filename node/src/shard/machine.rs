@@ -30,7 +30,7 @@ impl Machine for Shard {
     fn apply(&self, command: &[u8], tx: &mut Transition<'_>) -> Result<Vec<u8>, MachineError> {
         unless_it_panics(|| {
             // A command that was committed but cannot be read is damage, or of a newer program: going on would make replicas differ.
-            let rules = if codec::is_codec3(command) { Rules::First } else { Rules::Today };
+            let rules = if codec::is_codec3(command) { Rules::Level0 } else { Rules::Level4 };
             let command: ShardCommand = codec::open(command).map_err(ShardError::from)?;
             Ok(codec::encode(&self.execute(command, rules, tx)?))
         })

@@ -20,7 +20,7 @@ fn bought(id: u128, since: Date, source: &str) -> Exemption {
 /// Grants these, each of a number of its own or not; the ids of those that stand for them.
 async fn file(lone: &Lone, grants: Vec<(u64, Exemption)>) -> Vec<Result<u128, ShardRefusal>> {
     let grants = grants.into_iter().map(|(i, exemption)| (number(i), exemption)).collect();
-    match lone.write(ShardCommand::GrantMany { grants }).await {
+    match lone.write(ShardCommand::GrantMany { grants, restore_withdrawn: false }).await {
         ShardReply::GrantedMany(outcomes) => outcomes.into_iter().map(|outcome| outcome.map(|id| id.0)).collect(),
         other => panic!("{other:?}"),
     }

@@ -144,7 +144,7 @@ async fn who_revokes_an_erased_exemption_ends_what_its_file_says_later() {
         let since = date(2026, month, 1);
         (number(1), Exemption { ground: Ground::Purchase, since, details: said.encode_to_vec(), ..exemption(id) })
     };
-    lone.write(ShardCommand::GrantMany { grants: vec![bought(1, 5)] }).await;
+    lone.write(ShardCommand::GrantMany { grants: vec![bought(1, 5)], restore_withdrawn: false }).await;
     let left_out = Removal { request: None, reason: "left out".into(), removed_by: "Ann".into(), removed_ms: 9 };
     let exemptions_named = vec![(number(1), RequestId(1))];
     lone.write(ShardCommand::RevokeMany { tenant: TENANT, exemptions: exemptions_named, removal: left_out }).await;
@@ -156,7 +156,7 @@ async fn who_revokes_an_erased_exemption_ends_what_its_file_says_later() {
 
     // The customer is back in the file, twice; whoever read the first exemption means all that it says.
     for again in [bought(2, 6), bought(3, 7)] {
-        lone.write(ShardCommand::GrantMany { grants: vec![again] }).await;
+        lone.write(ShardCommand::GrantMany { grants: vec![again], restore_withdrawn: false }).await;
     }
     let erased = Erased { ended_exemptions: 1, past: 2, standing_exemptions: 1, ..Erased::default() };
     assert_eq!(lone.write(erase(false)).await, ShardReply::Erased(erased), "one that stands keeps its proof");

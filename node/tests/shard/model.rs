@@ -210,6 +210,7 @@ impl Model {
             | ShardCommand::Barrier { .. }
             | ShardCommand::Restore { .. }
             | ShardCommand::Attributed { .. }
+            | ShardCommand::Level5(_)
             | ShardCommand::Record { .. }
             | ShardCommand::Trim { .. }
             | ShardCommand::SetCell(..)

@@ -35,6 +35,9 @@ pub struct CheckAnswer<'a> {
     /// The lists without which an UNKNOWN number is not CLEAR.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     missing: &'a [MissingList],
+    /// What the verdict depends on that a client might not expect, such as a waiver.
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    notes: &'a [String],
     /// The revision of the catalog by which it was judged.
     revision: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -120,6 +123,7 @@ impl<'a> CheckAnswer<'a> {
             evidence: &answer.evidence,
             exemption: answer.exemption.as_ref(),
             missing: &answer.missing,
+            notes: &answer.notes,
             revision: answer.revision,
             checked_at: read_moment(answer.checked_at),
             call_id: None,

@@ -35,6 +35,9 @@ pub struct ImportResult {
     /// Deletions that are no later than what answered checks before: their numbers stay as they were.
     passed_over: u64,
     forced: bool,
+    /// In a litigation registry: the numbers that were added with `add`, and are kept across loads.
+    #[serde(skip_serializing_if = "is_zero")]
+    kept_additions: u64,
     notes: Vec<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     previews: Vec<v1::ListPreview>,
@@ -76,6 +79,7 @@ impl From<v1::ImportResult> for ImportResult {
             files: result.files,
             areas: result.areas,
             forced: result.forced,
+            kept_additions: result.kept_additions,
             notes: result.notes,
             previews: result.previews,
             rejects: result.rejects,

@@ -41,6 +41,8 @@ pub struct Created {
     pub record: Arc<KeyRecord>,
     /// The key itself.
     pub key: ApiKey,
+    /// Warnings for the client.
+    pub notes: Vec<String>,
 }
 
 /// Why a key was not made, replaced or revoked.
@@ -141,9 +143,20 @@ impl ApiKeys {
         let overlap = if request.overlap == 0 { OVERLAP } else { request.overlap.max(MIN_OVERLAP) };
         let created_ms = now_ms();
         let ends_ms = after(created_ms, overlap);
-        let expires_ms = (request.expires_in > 0).then(|| after(created_ms, request.expires_in));
+        let expires_ms = match (request.keep_expiry, request.expires_in) {
+            (true, 0) => old.expires_ms,
+            (true, _) => return Err(Invalid::new("keep_expiry", "cannot be combined with expires_in").into()),
+            (false, seconds) => (seconds > 0).then(|| after(created_ms, seconds)),
+        };
         let made = self.make(|id, digest| KeyRecord { id, digest, created_ms, expires_ms, ..(*old).clone() })?;
-        self.keep(made, |successor| Change::RotateKey { key: old.id, ends_ms, successor }).await
+        let mut created = self.keep(made, |successor| Change::RotateKey { key: old.id, ends_ms, successor }).await?;
+        if let (Some(old_end), None) = (old.expires_ms, expires_ms) {
+            created.notes.push(format!(
+                "the new key never expires, although the old one was to expire at {}; to keep an expiry, rotate with --keep-expiry or --expires-in",
+                dnc_clock::time(old_end)
+            ));
+        }
+        Ok(created)
     }
 
     /// Ends a key: once this is answered no router takes it.
@@ -183,7 +196,7 @@ impl ApiKeys {
     ) -> Result<Created, Error> {
         let (_, known) = decide::propose(&self.cluster, &change(record.clone()), decide::deadline()).await?;
         info!(key = %record.id, role = %record.role, "API key made");
-        Ok(Created { known, record: Arc::new(record), key })
+        Ok(Created { known, record: Arc::new(record), key, notes: Vec::new() })
     }
 }
 
@@ -250,7 +263,7 @@ mod tests {
         let fake = Fake::upgraded();
         let (keys, admin) = (ApiKeys::new(fake.shared()), Principal::admin("first"));
         let old = keys.create(&admin, DEFAULT_TENANT_ID, new_key("telephony")).await.expect("made").record;
-        let request = v1::RotateKeyRequest { id: old.id.to_string(), overlap: 1, expires_in: 0 };
+        let request = v1::RotateKeyRequest { keep_expiry: false, id: old.id.to_string(), overlap: 1, expires_in: 0 };
         let new = keys.rotate(&admin, request).await.expect("made").record;
         let old = fake.known().catalog.keys.all[&old.id].clone();
         assert_eq!((&new.name, new.role, new.expires_ms), (&old.name, old.role, None));

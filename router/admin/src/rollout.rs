@@ -2,8 +2,6 @@
 
 use dnc_clock::today;
 use dnc_cluster::SharedCluster;
-use dnc_cluster::decide::{self, ChangeError};
-use dnc_core::catalog::{Change, Refusal};
 use dnc_core::counts::Counts;
 use dnc_core::failure::{Failure, Invalid, Kind};
 use dnc_core::gate::{Passage, Stage, can_roll_out};
@@ -19,14 +17,14 @@ use crate::report::{self, Period, ReportScope, Reports};
 const DAYS: u32 = 7;
 const MAX_DAYS: u32 = 366;
 
-/// Shows and changes rollouts.
+/// Shows rollouts. They are changed like other tenant settings.
 #[derive(Clone)]
 pub struct Rollouts {
     cluster: SharedCluster,
     reports: Reports,
 }
 
-/// Why a rollout is not shown or not changed.
+/// Why a rollout is not shown.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// A field is wrong.
@@ -35,12 +33,10 @@ pub enum Error {
     /// The counters were not read.
     #[error(transparent)]
     Report(#[from] report::Error),
-    /// The catalog was not changed.
-    #[error(transparent)]
-    Change(#[from] ChangeError),
 }
 
-fn word(stage: Option<Stage>) -> String {
+/// The name of a stage.
+pub fn word(stage: Option<Stage>) -> String {
     stage.map_or(Stage::ENFORCE.into(), |stage| stage.to_string())
 }
 
@@ -90,19 +86,6 @@ impl Rollouts {
             registries: registries.collect(),
         })
     }
-
-    /// Sets the stage of a registry for a tenant. No router lets a call pass by the stage before once this has answered.
-    pub async fn set(&self, tenant: TenantId, asked: v1::SetRolloutRequest) -> Result<v1::RegistryStage, Error> {
-        let stage = match asked.stage.as_str() {
-            Stage::ENFORCE => None,
-            stage => Some(stage.parse::<Stage>().map_err(|why| Invalid::new("stage", why.to_string()))?),
-        };
-        let known = decide::recent(&self.cluster, |catalog| catalog.registry_named(&asked.registry).is_some()).await;
-        let registry =
-            known.catalog.registry_named(&asked.registry).ok_or(ChangeError::Refused(Refusal::UnknownRegistry))?.id;
-        decide::decide(&self.cluster, &Change::SetRollout { tenant, registry, stage }, decide::deadline()).await?;
-        Ok(v1::RegistryStage { registry: asked.registry, stage: word(stage) })
-    }
 }
 
 // === impl Failure for Error ===
@@ -112,7 +95,6 @@ impl Failure for Error {
         match self {
             Error::Invalid(_) => Kind::Invalid,
             Error::Report(why) => why.kind(),
-            Error::Change(why) => why.kind(),
         }
     }
 

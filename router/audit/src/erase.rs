@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use dnc_clock as clock;
+use dnc_cluster::shares::Account;
 use dnc_cluster::{actor, decide};
 use dnc_core::catalog::Change;
 use dnc_core::ids::TenantId;
@@ -70,7 +71,7 @@ impl Audit {
             }
             Ok(done)
         };
-        self.bounded(LONG, work).await
+        self.bounded(self.slot(Account::Tenant(tenant))?, LONG, work).await
     }
 
     /// The log with all that is recorded by now.

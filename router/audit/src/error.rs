@@ -34,11 +34,6 @@ pub enum Error {
     /// Nobody is erased.
     #[error("the tenant is under a legal hold: no record is erased until that is lifted")]
     Held,
-    /// Records would be destroyed sooner.
-    #[error(
-        "records would be kept for fewer days than now, and older ones destroyed within the hour: say `shorten` if that is meant"
-    )]
-    Shortens,
     /// The folder or the bucket fails.
     #[error("{doing} {file} in the archive: {why}")]
     Place {
@@ -82,7 +77,7 @@ pub enum Error {
     #[error("write the export: {0}")]
     Export(String),
     /// Too much at once.
-    #[error("this router reads as much of the archive at a time as it may")]
+    #[error("too many audit exports and reports are running on this router, in total or for this tenant; retry later")]
     Busy,
     /// The time is up.
     #[error("it did not end within {} s", .0.as_secs())]
@@ -131,7 +126,6 @@ impl Failure for Error {
             Error::NoArchive
             | Error::Closed
             | Error::Held
-            | Error::Shortens
             | Error::OtherArchive
             | Error::OtherCluster(_)
             | Error::Damaged { .. }

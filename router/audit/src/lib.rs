@@ -33,6 +33,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use dnc_cluster::SharedCluster;
+use dnc_cluster::shares::{Account, Permit, Shares};
 use dnc_core::access::Principal;
 use dnc_core::audit::Actor;
 use dnc_core::ids::TenantId;
@@ -42,7 +43,6 @@ use dnc_proof::facts::Fact;
 pub use dnc_proof::facts::Outcome;
 use dnc_proof::records::Record;
 use dnc_remote::SyncOptions;
-use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
 use self::archive::Archive;
@@ -50,6 +50,7 @@ use self::archiver::Archiver;
 pub use self::error::Error;
 pub use self::export::Format;
 pub use self::options::AuditOptions;
+pub use self::policy::shown as shown_policy;
 pub use self::record::{AuditIds, CheckRecord, Recorder};
 pub use self::report::html;
 pub use self::search::shown;
@@ -70,7 +71,9 @@ pub struct Audit {
     archiver: Option<Arc<Archiver>>,
     /// Whether the log was waited for.
     has_waited: Arc<AtomicBool>,
-    slots: Arc<Semaphore>,
+    slots: Arc<Shares>,
+    /// For verification, which tenants cannot crowd out.
+    admin_slots: Arc<Shares>,
     stop: CancellationToken,
 }
 
@@ -103,7 +106,8 @@ impl Audit {
             recorder,
             archiver: None,
             has_waited: Arc::default(),
-            slots: Arc::new(Semaphore::new(AT_ONCE)),
+            slots: Shares::new(AT_ONCE),
+            admin_slots: Shares::new(AT_ONCE / 2),
             stop,
         }
     }
@@ -170,9 +174,19 @@ impl Audit {
         }
     }
 
+    /// A slot for long-running work.
+    fn slot(&self, account: Account) -> Result<Permit, Error> {
+        let slots = if account == Account::Cluster { &self.admin_slots } else { &self.slots };
+        slots.take(account, 1, &self.cluster.known().catalog).map_err(|_| Error::Busy)
+    }
+
     /// Does what takes long, within its limits.
-    async fn bounded<T>(&self, limit: Duration, work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
-        let _slot = self.slots.try_acquire().map_err(|_| Error::Busy)?;
+    async fn bounded<T>(
+        &self,
+        _slot: Permit,
+        limit: Duration,
+        work: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
         match self.stop.run_until_cancelled(tokio::time::timeout(limit, work)).await {
             Some(done) => done.map_err(|_| Error::TooSlow(limit))?,
             None => Err(Error::Stopping),

@@ -125,7 +125,7 @@ impl Audit {
             }
             Ok(found)
         };
-        self.bounded(LONG, work).await
+        self.bounded(self.slot(dnc_cluster::shares::Account::Cluster)?, LONG, work).await
     }
 }
 

@@ -9,6 +9,7 @@ use dnc_core::ids::{RegistryId, TenantId, VersionId};
 use dnc_core::journal::Event;
 use dnc_core::registry::{Coverage, Settings, SyncRecord};
 use dnc_core::suppression::{Removal, Scope};
+use dnc_core::tenant::SettingsPatch;
 use dnc_core::tenant::{AreaSet, Holds, Terms};
 use dnc_core::verdict::Verdict;
 use dnc_core::webhook::{Direction, Webhook};
@@ -148,6 +149,7 @@ pub fn change(change: &Change, catalog: &Catalog) -> Outcome {
         Change::SetAuditPolicy { policy: now, .. } => policy(of("audit_policy_set"), now),
         Change::SetRollout { registry, stage, .. } => of_registry("rollout_set", registry)
             .with("stage", stage.map_or(Stage::ENFORCE.into(), |stage| stage.to_string())),
+        Change::PatchTenant(patch) => patched(patch, catalog),
         Change::SetWebhook { name, webhook: now, .. } => webhook(of("webhook_set").with("webhook", name), now),
         Change::RemoveWebhook { name, .. } => of("webhook_removed").with("webhook", name),
         Change::CloseAudit => of("audit_closed"),
@@ -261,6 +263,36 @@ fn sync(outcome: Outcome, record: &SyncRecord) -> Outcome {
         .with("unchanged", record.unchanged)
         .with("version", maybe(record.version))
         .with("message", &record.message)
+}
+
+/// A patch of one setting that existed before feature level 5 has the same record as it had then.
+fn patched(patch: &SettingsPatch, catalog: &Catalog) -> Outcome {
+    let name =
+        |id: &RegistryId| catalog.registries.get(id).map_or_else(|| id.to_string(), |registry| registry.name.clone());
+    let stage = |stage: &Option<Stage>| stage.map_or(Stage::ENFORCE.into(), |stage| stage.to_string());
+    let mut outcome = Outcome::of(match patch.single_change() {
+        Some(Change::SetRollout { registry, stage: now, .. }) => {
+            return Outcome::of("rollout_set").with("registry", name(&registry)).with("stage", stage(&now));
+        }
+        Some(Change::SetAuditPolicy { .. }) => "audit_policy_set",
+        _ => "tenant_updated",
+    });
+    outcome = patch.terms.iter().fold(outcome, |outcome, now| terms(outcome, now, catalog));
+    outcome = patch.audit.iter().fold(outcome, policy);
+    let list = |items: Vec<String>| items.join(", ");
+    outcome = outcome
+        .with("rollout", list(patch.rollout.iter().map(|(id, now)| format!("{}={}", name(id), stage(now))).collect()));
+    let Some(options) = &patch.options else { return outcome };
+    let sources = options.exemption_sources.iter();
+    let sources = sources.map(|(name, source)| format!("{name}={}d from {}", source.max_age_days, source.imported_on));
+    outcome
+        .with("declines", list(options.declines.iter().map(name).collect()))
+        .with("brands", list(options.brands.spellings().cloned().collect()))
+        .with("campaigns", list(options.campaigns.spellings().cloned().collect()))
+        .with("opt_outs_across_campaigns", options.opt_outs_across_campaigns)
+        .with("exemption_sources", list(sources.collect()))
+        .with("suspended", options.suspended.as_deref().unwrap_or_default())
+        .with("require_tenant", options.require_tenant)
 }
 
 fn terms(outcome: Outcome, terms: &Terms, catalog: &Catalog) -> Outcome {

@@ -135,7 +135,9 @@ impl Cluster for ClusterClient {
         if command.is_recorded() && known.catalog.level >= feed::LEVEL {
             let by = Attribution { actor: actor::current(), is_audited: known.catalog.audit.log.is_some() };
             let attributed = ShardCommand::Attributed { by, command: Box::new(command.clone()) };
-            return ClusterClient::write(self, shard, &attributed, deadline).await;
+            let is_isolated = known.catalog.level >= dnc_core::release::TENANT_ISOLATION;
+            let command = if is_isolated { ShardCommand::Level5(Box::new(attributed)) } else { attributed };
+            return ClusterClient::write(self, shard, &command, deadline).await;
         }
         ClusterClient::write(self, shard, command, deadline).await
     }

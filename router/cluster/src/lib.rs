@@ -1,7 +1,8 @@
 //! The cluster as a router's services see it: the [`Cluster`] trait, and its implementation over the network, [`ClusterClient`].
 //!
 //! Checks are delegated to `dnc_read`. Everything else is here: writes, queries, barriers and node status (`client`), catalog changes
-//! ([`decide`]), the identity recorded with a change ([`actor`]), shared values ([`cells`]) and report counters ([`counting`]).
+//! ([`decide`]), the identity recorded with a change ([`actor`]), shared values ([`cells`]), report counters ([`counting`]), and
+//! the tenants' shares of a router's limits ([`shares`]).
 
 pub mod actor;
 pub mod cells;
@@ -9,6 +10,7 @@ mod client;
 mod cluster;
 pub mod counting;
 pub mod decide;
+pub mod shares;
 pub mod telemetry;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;

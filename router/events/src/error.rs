@@ -22,6 +22,9 @@ pub enum Error {
     /// Too many subscribers.
     #[error("this router has as many subscribers as it takes, in all or of this tenant; try another one")]
     Full,
+    /// Too many inbound messages.
+    #[error("too many inbound messages of this tenant are in progress; retry shortly")]
+    Busy,
     /// It is not known where the feeds end.
     #[error("this router does not know the cluster yet, or a shard does not answer; try again")]
     NotReady,
@@ -47,7 +50,7 @@ impl Failure for Error {
             Error::Invalid(_) => Kind::Invalid,
             Error::NotTheirs => Kind::Forbidden,
             Error::OtherCluster | Error::Secret(_) => Kind::Precondition,
-            Error::Full => Kind::Exhausted,
+            Error::Full | Error::Busy => Kind::Exhausted,
             Error::NotReady => Kind::Unavailable,
             Error::NotSigned => Kind::Unauthenticated,
             Error::Change(why) => why.kind(),

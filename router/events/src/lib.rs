@@ -28,8 +28,10 @@ mod words;
 use std::sync::Arc;
 
 use dnc_cluster::SharedCluster;
+use dnc_cluster::shares::Account;
 use dnc_core::access::{Permission, Principal, Role};
 use dnc_core::ids::TenantId;
+use dnc_core::share::Usage;
 use dnc_proto::v1;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
@@ -69,13 +71,11 @@ impl Events {
 
     /// A subscription to a tenant's events, which has none until it is [`Subscription::set`].
     pub fn subscribe(&self, tenant: TenantId, by: &Principal) -> Result<Subscription, Error> {
-        // A tenant whose program leaks connections leaves room for the others.
-        let share = (self.options.max_subscribers as usize * 4).div_ceil(5);
-        if self.hub.cluster.known().catalog.tenants.len() > 1 && self.hub.seats_of(tenant) >= share {
-            return Err(Error::Full);
-        }
+        let limit = self.options.max_subscribers as usize;
+        let usage = Usage { limit, total: limit - self.places.available_permits(), own: self.hub.seats_of(tenant) };
+        usage.check(Account::Tenant(tenant).claimant(&self.hub.cluster.known().catalog), 1).map_err(|_| Error::Full)?;
         let place = Arc::clone(&self.places).try_acquire_owned().map_err(|_| Error::Full)?;
-        let may_see_calls = by.role.permissions().contains(&Permission::Compliance);
+        let may_see_calls = by.roles().any(|role| role.permissions().contains(&Permission::Compliance));
         let terms = Terms { tenant, may_see_calls, per_minute: Some(self.per_minute(by)), place: Some(place) };
         Subscription::new(self, terms)
     }
@@ -102,9 +102,7 @@ impl Events {
     }
 
     fn per_minute(&self, by: &Principal) -> u32 {
-        match by.role {
-            Role::Admin | Role::Compliance => self.options.admin_per_minute,
-            _ => self.options.per_minute,
-        }
+        let is_privileged = by.roles().any(|role| matches!(role, Role::Admin | Role::Compliance));
+        if is_privileged { self.options.admin_per_minute } else { self.options.per_minute }
     }
 }

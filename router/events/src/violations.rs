@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use dnc_clock::now_ms;
 use dnc_cluster::SharedCluster;
+use dnc_cluster::shares::{Account, Permit, Shares};
 use dnc_core::command::{MAX_BATCH, ShardCommand};
 use dnc_core::feed::{FeedEntry, Item, LEVEL, VIOLATIONS_SHARD, Violation};
 use dnc_core::ids::TenantId;
@@ -24,12 +25,13 @@ const PAUSE: Duration = Duration::from_millis(10);
 pub struct Violations {
     cluster: SharedCluster,
     waiting: Arc<Mutex<Waiting>>,
+    capacity: Arc<Shares>,
     wake: Arc<Notify>,
 }
 
 #[derive(Default)]
 struct Waiting {
-    items: VecDeque<Item>,
+    items: VecDeque<(Item, Option<Permit>)>,
     dropped: BTreeMap<TenantId, u64>,
 }
 
@@ -38,17 +40,18 @@ struct Waiting {
 impl Violations {
     /// For this cluster.
     pub fn new(cluster: SharedCluster) -> Violations {
-        Violations { cluster, waiting: Arc::default(), wake: Arc::default() }
+        Violations { cluster, waiting: Arc::default(), capacity: Shares::new(MAX_WAITING), wake: Arc::default() }
     }
 
     /// Takes one, if the cluster has feeds.
     pub fn add(&self, violation: Violation) {
-        if self.cluster.known().catalog.level < LEVEL {
+        let known = self.cluster.known();
+        if known.catalog.level < LEVEL {
             return;
         }
         let mut waiting = self.waiting.lock();
-        if waiting.items.len() < MAX_WAITING {
-            waiting.items.push_back(Item::Violation(violation));
+        if let Ok(permit) = self.capacity.take(Account::Tenant(violation.tenant), 1, &known.catalog) {
+            waiting.items.push_back((Item::Violation(violation), Some(permit)));
         } else {
             *waiting.dropped.entry(violation.tenant).or_default() += 1;
         }
@@ -72,10 +75,10 @@ impl Violations {
                 let Waiting { items, dropped } = &mut *self.waiting.lock();
                 if items.len() < MAX_WAITING {
                     items.extend(
-                        std::mem::take(dropped).into_iter().map(|(tenant, count)| Item::Dropped(tenant, count)),
+                        std::mem::take(dropped).into_iter().map(|(tenant, count)| (Item::Dropped(tenant, count), None)),
                     );
                 }
-                items.iter().take(MAX_BATCH).cloned().collect()
+                items.iter().take(MAX_BATCH).map(|(item, _)| item.clone()).collect()
             };
             let count = items.len();
             if count == 0 {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use dnc_clock::now_ms;
 use dnc_cluster::SharedCluster;
 use dnc_cluster::decide::{self, ChangeError};
-use dnc_core::catalog::Change;
+use dnc_core::catalog::{Change, Refusal};
 use dnc_core::failure::MAX_ID_BYTES;
 use dnc_core::failure::{Failure, Invalid, Kind};
 use dnc_core::ids::{BadRequestId, RequestId, TenantId};
@@ -18,6 +18,7 @@ use dnc_core::suppression::MAX_TEXT;
 use dnc_core::tenant::DEFAULT_TENANT_ID;
 use dnc_meta_client::{CatalogCache, CatalogSnapshot};
 use dnc_proto::v1;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 use uuid::Uuid;
@@ -120,7 +121,7 @@ impl Rules {
         if request.global && tenant != DEFAULT_TENANT_ID {
             return Err(Error::Global);
         }
-        let rule = Rule {
+        let mut rule = Rule {
             id,
             tenant: (!request.global).then_some(tenant),
             pattern,
@@ -128,13 +129,32 @@ impl Rules {
             author: request.author,
             created_ms: now_ms(),
         };
-        let change = Change::AddRule(rule.clone());
-        let decided = decide::decide(&self.cluster, &change, deadline).await;
-        let (_, known) = decided.map_err(|why| Error::NotAdded { why, request: id })?;
+        let known = self.insert(&mut rule, deadline).await.map_err(|why| Error::NotAdded { why, request: id })?;
+        let id = rule.id;
         info!(rule = %id, tenant = %tenant, kind = rule.pattern.kind(), global = request.global, "rule added");
         // As the first of repeated requests made it.
         let rule = known.catalog.rules.get(&id).cloned().unwrap_or_else(|| Arc::new(rule));
         Ok((known, rule))
+    }
+
+    /// Adds a rule. Its id is the request's, unless a rule of another owner has that: then it is derived from the request's.
+    async fn insert(&self, rule: &mut Rule, deadline: Instant) -> Result<Arc<CatalogSnapshot>, ChangeError> {
+        let known = self.cluster.known();
+        // Keyed, so that no tenant can take the derived id first.
+        let key = known.catalog.hmac_key().ok_or(ChangeError::Refused(Refusal::NotFounded))?;
+        let derived = rule.id.within(&[&key[..], &rule.tenant.map_or(0, |tenant| tenant.0).to_be_bytes()].concat());
+        if !known.catalog.rules.contains_key(&derived) {
+            let decided = decide::decide(&self.cluster, &Change::AddRule(rule.clone()), deadline).await;
+            if !matches!(decided, Err(ChangeError::Refused(Refusal::RuleIdTaken))) {
+                return Ok(decided?.1);
+            }
+            let (_, known) = decide::propose(&self.cluster, &Change::Read, deadline).await?;
+            if known.catalog.rules.get(&rule.id).is_some_and(|other| other.tenant == rule.tenant) {
+                return Ok(decided?.1);
+            }
+        }
+        rule.id = derived;
+        Ok(decide::decide(&self.cluster, &Change::AddRule(rule.clone()), deadline).await?.1)
     }
 
     /// Removes a rule of this tenant.

@@ -14,6 +14,10 @@ use tokio::time::Instant;
 use crate::evaluate::{Evaluation, Lookup, evaluate};
 use crate::{Api, CheckKind, Rejection, Session, Stages, Ticket, batch, telemetry};
 
+/// The memory for one number of a bulk check with its result and evidence, and for one of a packed check.
+const RESULT_BYTES: usize = 1_024;
+const PACKED_RESULT_BYTES: usize = 64;
+
 /// What a client says about its call. Every field may be empty.
 #[derive(Clone, Debug, Default)]
 pub struct CallDetails {
@@ -102,13 +106,13 @@ impl RequestContext {
         field: &'static str,
         texts: impl ExactSizeIterator<Item = &'a str>,
     ) -> Result<BulkResult, Rejection> {
-        self.charge_bulk(field, texts.len())?;
+        self.charge_bulk(field, texts.len(), RESULT_BYTES)?;
         self.check_many(CheckKind::Bulk, texts.map(PhoneNumber::parse).collect(), &[]).await
     }
 
     /// The same for numbers that are given as integers, without an allocation per number.
     pub async fn check_packed(&self, field: &'static str, digits: &[u64]) -> Result<PackedResult, Rejection> {
-        self.charge_bulk(field, digits.len())?;
+        self.charge_bulk(field, digits.len(), PACKED_RESULT_BYTES)?;
         let (mut numbers, mut errors) = (Vec::with_capacity(digits.len()), Vec::new());
         for (at, digits) in digits.iter().enumerate() {
             match PhoneNumber::asked(*digits) {
@@ -168,13 +172,14 @@ impl RequestContext {
         self.confirmed(BulkResult { revision: evaluation.revision, checked_at: evaluation.checked_at, items })
     }
 
-    /// Validates the size of a bulk check and charges it to the rate limits. Its first number was charged at admission.
-    fn charge_bulk(&self, field: &'static str, count: usize) -> Result<(), Invalid> {
+    /// Validates the size of a bulk check and charges it to the memory and rate limits. Its first number was charged at admission.
+    fn charge_bulk(&self, field: &'static str, count: usize, result_bytes: usize) -> Result<(), Rejection> {
         let limits = &self.stages().limits;
         let max = if self.ticket.0.api == Api::Rest { limits.max_bulk_rest } else { limits.max_bulk_grpc };
         if !(1..=max).contains(&count) {
-            return Err(Invalid::new(field, format!("a bulk has 1 to {max} numbers, this one {count}")));
+            return Err(Invalid::new(field, format!("a bulk has 1 to {max} numbers, this one {count}")).into());
         }
+        self.ticket.reserve_memory(count * result_bytes)?;
         telemetry::bulk(count);
         if let Some(session) = self.ticket.session() {
             session.spend(count - 1);

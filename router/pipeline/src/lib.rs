@@ -25,18 +25,18 @@ pub mod telemetry;
 mod tests;
 mod ticket;
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_audit::Audit;
 use dnc_cluster::SharedCluster;
 use dnc_cluster::counting::CheckCounters;
-use dnc_core::access::{ApiKey, Principal};
+use dnc_core::access::ApiKey;
 use dnc_events::{Taps, Violations};
-use tokio::sync::OwnedSemaphorePermit;
 
-use self::admission::Admission;
-pub use self::admission::Overloaded;
+use self::admission::{Admission, Connections};
+pub use self::admission::{ConnectionSlot, Overloaded};
 use self::authentication::Authentication;
 pub use self::authentication::{
     AuthError, BadAdminKey, Mode, Peer, Session, TenantLimit, bearer, jwt, read_key, required,
@@ -45,8 +45,8 @@ use self::batch::Batcher;
 pub use self::context::{BulkResult, CallDetails, PackedResult, RequestContext};
 pub use self::gate::GateDecision;
 pub use self::policy::{CheckKind, Policy, PolicyInput};
-pub use self::request::{Api, Rejection, RequestHead, UnknownTenant, request_id, tenant};
-pub use self::ticket::{Ticket, budget};
+pub use self::request::{Api, Rejection, RequestHead, TenantError, TooLarge, request_id};
+pub use self::ticket::{Ticket, budget, memory_cost};
 
 /// The pipeline of one router. Clones share it.
 #[derive(Clone)]
@@ -59,6 +59,8 @@ pub struct Limits {
     pub deadline: Duration,
     /// Concurrent requests, over all APIs.
     pub max_in_flight: usize,
+    /// Bytes of memory for all requests in progress.
+    pub max_request_memory: usize,
     /// Open connections, over all APIs.
     pub max_connections: usize,
     /// Numbers in one bulk check over gRPC.
@@ -98,6 +100,7 @@ struct Stages {
     limits: Limits,
     authentication: Authentication,
     admission: Admission,
+    connections: Arc<Connections>,
     batcher: Batcher,
     policies: Vec<Box<dyn Policy>>,
     outputs: Outputs,
@@ -115,6 +118,7 @@ impl Pipeline {
         outputs: Outputs,
     ) -> Self {
         Self(Arc::new(Stages {
+            connections: Connections::new(limits.max_connections, auth.mode == Mode::Required),
             authentication: Authentication::new(auth, cluster.clone()),
             admission: Admission::new(&limits),
             batcher: Batcher::default(),
@@ -131,12 +135,7 @@ impl Pipeline {
     }
 
     /// Reserves a slot for a connection, unless the router has its maximum.
-    pub fn admit_connection(&self) -> Option<OwnedSemaphorePermit> {
-        self.0.admission.connection()
-    }
-
-    /// The client's identity. Where no key is required, every client is an admin.
-    pub fn principal(&self, session: Option<&Session>) -> Result<Principal, AuthError> {
-        self.0.authentication.principal(session)
+    pub fn admit_connection(&self, address: Option<SocketAddr>) -> Option<ConnectionSlot> {
+        self.0.connections.admit(address, &self.0.cluster.known().catalog)
     }
 }

@@ -49,32 +49,60 @@ pub enum Rejection {
     /// No admission slot is free.
     #[error(transparent)]
     Overloaded(#[from] Overloaded),
-    /// The tenant is unknown.
+    /// The request has no tenant that it may be served for.
     #[error(transparent)]
-    Tenant(#[from] UnknownTenant),
+    Tenant(#[from] TenantError),
+    /// The request alone would need more memory than a request may use.
+    #[error(transparent)]
+    TooLarge(#[from] TooLarge),
     /// A field is invalid.
     #[error(transparent)]
     Invalid(#[from] Invalid),
 }
 
-/// A tenant's name that no tenant has.
+/// A request that has too many items or bytes to be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum UnknownTenant {
+#[error(
+    "the request has too many items to decode within the router's max_request_memory_bytes; split it into smaller requests"
+)]
+pub struct TooLarge;
+
+impl Failure for TooLarge {
+    fn kind(&self) -> Kind {
+        Kind::Invalid
+    }
+}
+
+/// Why a request is not served for a tenant.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum TenantError {
     /// There is none.
     #[error("there is no tenant of this name")]
     Nobody,
     /// This router cannot say.
     #[error("this router does not know the tenants yet")]
     NotYet,
+    /// The cluster has no default.
+    #[error(
+        "this cluster requires every request to name its tenant; send the header x-dnc-tenant, or use a tenant's API key"
+    )]
+    NotNamed,
+    /// The tenant is suspended.
+    #[error(
+        "this tenant is suspended and can only record opt-outs, revocations and calls; contact the cluster's administrator"
+    )]
+    Suspended,
 }
 
-// === impl Failure for UnknownTenant ===
+// === impl Failure for TenantError ===
 
-impl Failure for UnknownTenant {
+impl Failure for TenantError {
     fn kind(&self) -> Kind {
         match self {
-            UnknownTenant::Nobody => Kind::NotFound,
-            UnknownTenant::NotYet => Kind::Unavailable,
+            TenantError::Nobody => Kind::NotFound,
+            TenantError::NotYet => Kind::Unavailable,
+            TenantError::NotNamed => Kind::Invalid,
+            TenantError::Suspended => Kind::Forbidden,
         }
     }
 }
@@ -88,6 +116,7 @@ impl Rejection {
             Self::Overloaded(why) => why,
             Self::Tenant(why) => why,
             Self::Invalid(why) => why,
+            Self::TooLarge(why) => why,
         }
     }
 }
@@ -120,17 +149,17 @@ impl Api {
 }
 
 /// The tenant that a request names in its metadata or headers; the default one if it names none.
-pub fn tenant(known: &CatalogSnapshot, given: Option<&[u8]>) -> Result<TenantId, UnknownTenant> {
+pub fn tenant(known: &CatalogSnapshot, given: Option<&[u8]>) -> Result<TenantId, TenantError> {
     let name = match given {
         None => DEFAULT_TENANT,
-        Some(name) => std::str::from_utf8(name).map_err(|_| UnknownTenant::Nobody)?,
+        Some(name) => std::str::from_utf8(name).map_err(|_| TenantError::Nobody)?,
     };
     if name == DEFAULT_TENANT {
         // There from the founding on: a router that does not know the catalog yet says so in its answer.
         return Ok(DEFAULT_TENANT_ID);
     }
     let found = known.view.tenant_named(name).map(|tenant| tenant.id);
-    found.ok_or(if known.catalog.founding.is_some() { UnknownTenant::Nobody } else { UnknownTenant::NotYet })
+    found.ok_or(if known.catalog.founding.is_some() { TenantError::Nobody } else { TenantError::NotYet })
 }
 
 /// The request's own id if it is printable and not too long, else a new one.

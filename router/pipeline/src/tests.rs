@@ -42,7 +42,14 @@ fn cluster() -> Fake {
 
 fn pipeline_with(fake: &Fake, policies: Vec<Box<dyn Policy>>) -> Pipeline {
     let deadline = Duration::from_secs(60);
-    let limits = Limits { deadline, max_in_flight: 8, max_connections: 1, max_bulk_grpc: 10, max_bulk_rest: 10 };
+    let limits = Limits {
+        max_request_memory: 3 << 20,
+        deadline,
+        max_in_flight: 8,
+        max_connections: 1,
+        max_bulk_grpc: 10,
+        max_bulk_rest: 10,
+    };
     let outputs = Outputs {
         audit: Audit::new(fake.shared(), &AuditOptions::default(), CancellationToken::new()),
         taps: Taps::default(),
@@ -218,12 +225,24 @@ async fn requests_beyond_the_limit_are_rejected_with_a_retry_time_but_probes_are
 }
 
 #[tokio::test]
+async fn a_rollout_lets_a_listed_number_pass_but_never_past_a_policy() {
+    let (fake, odd) = (cluster(), "2015550103");
+    fake.judge(number(odd), listed("federal"));
+    let registry = fake.known().catalog.registry_named("federal").expect("founded").id;
+    fake.change(Change::SetRollout { tenant: DEFAULT_TENANT_ID, registry, stage: "shadow".parse().ok() });
+    for (policies, expected) in [(Vec::new(), true), (vec![Box::new(OddNumbers) as Box<dyn Policy>], false)] {
+        let decision = context(&pipeline_with(&fake, policies)).gate(number(odd)).await.expect("checked");
+        assert_eq!(decision.passes, expected);
+    }
+}
+
+#[tokio::test]
 async fn connections_have_their_own_limit() {
     let pipeline = pipeline(&cluster());
-    let slot = pipeline.admit_connection().expect("free");
-    assert!(pipeline.admit_connection().is_none() && admit(&pipeline, CHECK, None).is_ok());
+    let slot = pipeline.admit_connection(None).expect("free");
+    assert!(pipeline.admit_connection(None).is_none() && admit(&pipeline, CHECK, None).is_ok());
     drop(slot);
-    assert!(pipeline.admit_connection().is_some());
+    assert!(pipeline.admit_connection(None).is_some());
 }
 
 #[tokio::test]

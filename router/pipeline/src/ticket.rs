@@ -1,20 +1,32 @@
 //! An admitted request.
 
+use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::Poll;
 use std::time::Duration;
 
 use dnc_cluster::actor;
+use dnc_cluster::shares::{Account, Permit};
+use dnc_core::access::Principal;
 use dnc_core::ids::TenantId;
-use dnc_proto::endpoint::Weight;
+use dnc_core::tenant::{DEFAULT_TENANT, DEFAULT_TENANT_ID};
+use dnc_meta_client::CatalogSnapshot;
+use dnc_proto::endpoint::{Access, Endpoint, NO_HANDLER, Reach, Weight};
+use dnc_proto::shape::ItemCount;
 use http::HeaderValue;
+use parking_lot::Mutex;
+use tokio::sync::OwnedSemaphorePermit;
 
-use crate::admission::Permit;
-use crate::{Api, AuthError, Rejection, RequestHead, Session, Stages, UnknownTenant, tenant};
+use crate::request::tenant;
+use crate::{Api, AuthError, Rejection, RequestHead, Session, Stages, TenantError, TooLarge};
 
 /// The most that is subtracted from a client's timeout, to leave time for sending the response.
 const MARGIN_MAX: Duration = Duration::from_millis(20);
+/// The bytes of memory that come with an admission slot.
+const SLOT_MEMORY: usize = 32 << 10;
 
-/// Proof that a request was authenticated and admitted. It occupies its admission slot until the last clone is dropped.
+/// Proof that a request was authenticated and admitted. It occupies its slot and its memory until the last clone is dropped.
 #[derive(Clone)]
 pub struct Ticket(pub(crate) Arc<TicketData>);
 
@@ -22,12 +34,19 @@ pub(crate) struct TicketData {
     pub stages: Arc<Stages>,
     pub api: Api,
     pub request_id: String,
-    pub tenant: Result<TenantId, UnknownTenant>,
     pub session: Option<Session>,
     /// The time for each check.
     pub budget: Duration,
+    tenant: Result<TenantId, TenantError>,
+    /// The tenant's name, if the endpoint is for one tenant.
+    tenant_name: Option<HeaderValue>,
+    /// There are several tenants, and the request is for the default one only because it names none.
+    is_defaulted: AtomicBool,
+    account: Account,
     is_check: bool,
-    _permit: Option<Permit>,
+    memory: Mutex<Option<Permit>>,
+    _slot: Option<Permit>,
+    _open_call: Option<OwnedSemaphorePermit>,
 }
 
 // === impl Ticket ===
@@ -35,24 +54,39 @@ pub(crate) struct TicketData {
 impl Ticket {
     pub(crate) fn issue(stages: &Arc<Stages>, head: RequestHead<'_>) -> Result<Self, Rejection> {
         let session = stages.authentication.authenticate(&head)?;
-        let known = stages.cluster.known();
+        let (known, endpoint) = (stages.cluster.known(), head.endpoint.unwrap_or(&NO_HANDLER));
         // A tenant's key decides the tenant; a header that names another one was rejected above.
-        let named = session.as_ref().and_then(Session::tenant).map(HeaderValue::as_bytes).or(head.tenant);
-        let tenant = tenant(&known, named);
-        let weight = head.endpoint.map(|endpoint| endpoint.weight);
-        let permit = match weight {
-            Some(weight) if !weight.takes_slot() => None,
-            _ => Some(stages.admission.request(tenant.ok(), known.catalog.tenants.len() <= 1)?),
-        };
+        let of_key = session.as_ref().and_then(Session::tenant);
+        let named = of_key.map(HeaderValue::as_bytes).or(head.tenant);
+        let tenant = served_tenant(&known, named, endpoint, of_key.is_some());
+        if tenant == Err(TenantError::Suspended) {
+            return Err(TenantError::Suspended.into());
+        }
+        let account = account(endpoint, tenant.ok(), session.as_ref(), &head);
+        let is_for_tenant = endpoint.takes_tenant && tenant.is_ok();
+        let tenant_name = is_for_tenant.then(|| match (of_key, named) {
+            (Some(name), _) => name.clone(),
+            (None, Some(name)) => HeaderValue::from_bytes(name).expect("a tenant's name is plain text"),
+            (None, None) => HeaderValue::from_static(DEFAULT_TENANT),
+        });
         Ok(Self(Arc::new(TicketData {
+            _open_call: (endpoint.access == Access::Open).then(|| head.peer.open_call()).transpose()?,
+            _slot: endpoint
+                .weight
+                .takes_slot()
+                .then(|| stages.admission.request(account, &known.catalog))
+                .transpose()?,
             stages: Arc::clone(stages),
             api: head.api,
             request_id: head.request_id.to_owned(),
-            tenant,
-            session,
             budget: budget(head.timeout, stages.limits.deadline),
-            is_check: weight == Some(Weight::Check),
-            _permit: permit,
+            is_defaulted: AtomicBool::new(is_for_tenant && named.is_none() && known.catalog.tenants.len() > 1),
+            is_check: endpoint.weight == Weight::Check,
+            memory: Mutex::default(),
+            tenant,
+            tenant_name,
+            account,
+            session,
         })))
     }
 
@@ -62,8 +96,62 @@ impl Ticket {
     }
 
     /// The request's tenant: that of its key, or the one that it names, or the default tenant.
-    pub fn tenant(&self) -> Result<TenantId, UnknownTenant> {
+    pub fn tenant(&self) -> Result<TenantId, TenantError> {
         self.0.tenant
+    }
+
+    /// The same for a request that concerns no single tenant, and so need not name one.
+    pub fn tenant_or_default(&self) -> Result<TenantId, TenantError> {
+        self.0.tenant.or_else(|why| if why == TenantError::NotNamed { Ok(DEFAULT_TENANT_ID) } else { Err(why) })
+    }
+
+    /// The name of the tenant for the response, and whether the request fell back to it in a cluster with several tenants.
+    pub fn tenant_name(&self) -> Option<(&HeaderValue, bool)> {
+        self.0.tenant_name.as_ref().map(|name| (name, self.0.is_defaulted.load(Ordering::Relaxed)))
+    }
+
+    /// The client's identity. Where no key is required, every client is an admin.
+    pub fn principal(&self) -> Result<Principal, AuthError> {
+        self.0.stages.authentication.principal(self.session())
+    }
+
+    /// Marks the request as one that concerns all tenants. Fails unless the client may make such a request.
+    pub fn check_cluster_wide(&self) -> Result<(), AuthError> {
+        self.0.is_defaulted.store(false, Ordering::Relaxed);
+        let has_others = self.0.stages.cluster.known().catalog.tenants.len() > 1;
+        if has_others && self.principal()?.tenant.is_some() { Err(AuthError::NotClusterWide) } else { Ok(()) }
+    }
+
+    /// Increases the request's memory reservation to at least `bytes`. Call it before allocating them.
+    pub fn reserve_memory(&self, bytes: usize) -> Result<(), Rejection> {
+        let TicketData { stages, account, memory, .. } = &*self.0;
+        if bytes <= SLOT_MEMORY {
+            return Ok(());
+        }
+        if bytes > stages.admission.max_memory(*account) {
+            return Err(TooLarge.into());
+        }
+        Ok(stages.admission.memory(&mut memory.lock(), *account, bytes, &stages.cluster.known().catalog)?)
+    }
+
+    /// Runs CPU-intensive work. With several tenants, all such work of one tenant uses one core at most.
+    pub async fn take_turns<F: Future>(&self, work: F) -> F::Output {
+        let TicketData { stages, account, .. } = &*self.0;
+        let cpu = match account {
+            Account::Tenant(tenant) if stages.cluster.known().catalog.tenants.len() > 1 => {
+                stages.admission.cpu(*tenant)
+            }
+            _ => return work.await,
+        };
+        let mut work = pin!(work);
+        loop {
+            let turn = cpu.acquire().await;
+            if let Poll::Ready(output) = futures::poll!(&mut work) {
+                return output;
+            }
+            drop(turn);
+            futures::pending!();
+        }
     }
 
     /// The client's session, if it needed a key.
@@ -87,6 +175,46 @@ impl Ticket {
         };
         session.recheck().map(|()| output).map_err(|why| why.meanwhile(is_check))
     }
+}
+
+fn served_tenant(
+    known: &CatalogSnapshot,
+    named: Option<&[u8]>,
+    endpoint: &Endpoint,
+    has_tenant_key: bool,
+) -> Result<TenantId, TenantError> {
+    let id = tenant(known, named)?;
+    let Some(options) = known.catalog.tenants.get(&id).map(|tenant| &tenant.options) else { return Ok(id) };
+    // Administrators can still manage a suspended tenant.
+    let is_blocked = endpoint.weight.counts_as_check() || (has_tenant_key && !endpoint.while_suspended);
+    match named {
+        None if options.require_tenant => Err(TenantError::NotNamed),
+        _ if options.suspended.is_some() && is_blocked => Err(TenantError::Suspended),
+        _ => Ok(id),
+    }
+}
+
+/// A tenant is charged only for endpoints that need a key, so naming it in a header without one costs it nothing.
+fn account(
+    endpoint: &Endpoint,
+    tenant: Option<TenantId>,
+    session: Option<&Session>,
+    head: &RequestHead<'_>,
+) -> Account {
+    match (endpoint.access, tenant) {
+        (Access::Guarded(_, Reach::Tenant), Some(tenant))
+            if endpoint.takes_tenant || session.is_some_and(|it| it.tenant().is_some()) =>
+        {
+            Account::Tenant(tenant)
+        }
+        (Access::Guarded(..), _) if !endpoint.takes_tenant || session.is_some() => Account::Cluster,
+        _ => Account::Address(head.peer.address().map(|address| address.ip())),
+    }
+}
+
+/// An estimate of the memory for a request of this size: the received bytes, the decoder's copy, and the decoded items.
+pub fn memory_cost(bytes: usize, items: ItemCount) -> usize {
+    3 * bytes + 512 * items.messages + 128 * items.values + 16 * items.numbers
 }
 
 /// The time for a request: the default, or a little less than the client's timeout.

@@ -131,6 +131,7 @@ pub fn shared(judged: &SharedJudgement) -> v1::CheckResponse {
         evidence: told.evidence.clone(),
         exemption: told.exemption.clone(),
         missing: told.missing.clone(),
+        notes: told.notes.clone(),
         ..v1::CheckResponse::default()
     }
 }
@@ -143,12 +144,14 @@ pub fn packed(judgement: &Judgement) -> v1::PackedAnswer {
         evidence: judgement.evidence.iter().cloned().map(evidence).collect(),
         exemption: judgement.exemption.map(lifting),
         missing: judgement.missing.iter().map(missing).collect(),
+        notes: judgement.notes.clone(),
     }
 }
 
 fn missing(missing: &Missing) -> v1::MissingList {
     let (list_date, days) = match missing.fault {
         Fault::Stale { list_date, days } => (list_date.to_string(), u32::try_from(days).unwrap_or(u32::MAX)),
+        Fault::Future { list_date } => (list_date.to_string(), 0),
         _ => Default::default(),
     };
     v1::MissingList {

@@ -19,13 +19,21 @@ pub fn listed(registry: &str) -> Judgement {
         evidence: vec![evidence(registry, true)],
         exemption: None,
         missing: Vec::new(),
+        notes: Vec::new(),
     }
 }
 
 /// What a registry that covers a number and does not list it says.
 pub fn clear(registry: &str) -> Judgement {
     let evidence = vec![evidence(registry, false)];
-    Judgement { verdict: Verdict::Clear, reasons: Vec::new(), evidence, exemption: None, missing: Vec::new() }
+    Judgement {
+        verdict: Verdict::Clear,
+        reasons: Vec::new(),
+        evidence,
+        exemption: None,
+        missing: Vec::new(),
+        notes: Vec::new(),
+    }
 }
 
 fn evidence(registry: &str, listed: bool) -> Evidence {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use dnc_proto::{PackedRequest, v1};
 use prost::Message;
 use tonic::Status;
+use tonic::codegen::http::HeaderValue;
 
 use crate::framing::{self, BadMessage, PREFIX, parse_timeout};
 
@@ -83,6 +84,8 @@ pub struct Answer<P> {
 pub struct EncodedReply {
     /// Names the request.
     pub request_id: String,
+    /// The tenant's name, and whether the request fell back to it.
+    pub tenant: Option<(HeaderValue, bool)>,
     /// Its message, as it is sent.
     pub body: Vec<u8>,
 }

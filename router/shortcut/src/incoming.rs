@@ -243,8 +243,8 @@ impl Incoming {
             streams.last = stream;
             let is_whole = !is_last && plain.len() <= MAX_PLAIN / 2;
             let call = opening.into_call().filter(|(method, _)| is_whole && streams.has_room(*method));
-            if let Some((method, metadata)) = call {
-                streams.ours.insert(stream, Ours::new(method, metadata));
+            if let Some(ours) = call.and_then(|(method, metadata)| Ours::new(method, metadata)) {
+                streams.ours.insert(stream, ours);
                 return Ok(());
             }
             streams.theirs.insert(stream, 0);

@@ -7,12 +7,12 @@
 use std::collections::VecDeque;
 use std::mem;
 
-use super::call::Answer;
+use super::call::{Answer, EncodedReply};
 use super::frame::{self, HEAD, Head, MAX_PAYLOAD, flag, kind};
 use super::hpack;
 use super::queue::Queue;
 use super::streams::Streams;
-use dnc_proto::REQUEST_ID_KEY;
+use dnc_proto::{REQUEST_ID_KEY, TENANT_DEFAULTED_KEY, TENANT_KEY};
 
 /// What a caller takes before it says anything about it, on each stream and in all (RFC 9113, section 6.9.2). Bytes.
 const FIRST_ROOM: i64 = 65_535;
@@ -251,7 +251,7 @@ impl<P> Outgoing<P> {
         match &leaving.answer.told {
             Ok(told) => {
                 if !mem::replace(&mut leaving.has_begun, true) {
-                    write_beginning(out, stream, told.request_id.as_bytes());
+                    write_beginning(out, stream, told);
                 }
                 while leaving.sent < told.body.len() {
                     let rest = &told.body[leaving.sent..];
@@ -296,13 +296,19 @@ const GRPC: &[u8] = b"\0\x0ccontent-type\x10application/grpc";
 const END: &[u8] = b"\0\x0bgrpc-status\x010";
 
 /// Writes the first headers of an answer that names its request.
-fn write_beginning(out: &mut Vec<u8>, stream: u32, request_id: &[u8]) {
+fn write_beginning(out: &mut Vec<u8>, stream: u32, reply: &EncodedReply) {
     let at = out.len();
     Head::new(kind::HEADERS, flag::END_HEADERS, stream, 0).write(out);
     out.push(OK);
     out.extend_from_slice(GRPC);
-    hpack::write(out, REQUEST_ID_KEY.as_bytes(), request_id);
-    // An id is some hundred bytes long at most, so this is the length and leaves the frame's first byte 0.
+    hpack::write(out, REQUEST_ID_KEY.as_bytes(), reply.request_id.as_bytes());
+    if let Some((name, is_defaulted)) = &reply.tenant {
+        hpack::write(out, TENANT_KEY.as_bytes(), name.as_bytes());
+        if *is_defaulted {
+            hpack::write(out, TENANT_DEFAULTED_KEY.as_bytes(), b"true");
+        }
+    }
+    // An id or a name is some hundred bytes long at most, so this is the length and leaves the frame's first byte 0.
     let length = (out.len() - at - HEAD) as u16;
     out[at + 1..at + 3].copy_from_slice(&length.to_be_bytes());
 }

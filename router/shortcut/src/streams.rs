@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use tokio::sync::{Semaphore, SemaphorePermit};
+
 use super::call::{Call, CallMetadata, Method};
 use crate::framing::BadMessage;
 
@@ -10,6 +12,11 @@ const MAX_OURS: usize = 1_024;
 /// Packed bulks of which something is still to come, at a time. What a caller has sent of them is held before anybody knows whether the
 /// router has a place for them; the server asks for that first.
 const MAX_ARRIVING_BULKS: usize = 8;
+
+/// The bytes that calls may buffer on all connections before they are authenticated. Further calls go to the general server.
+static BUFFERS: Semaphore = Semaphore::const_new(128 << 20);
+/// The most bytes of a call's metadata.
+const METADATA_BYTES: usize = 16 << 10;
 
 /// The streams of a connection. One that is in neither set has ended, or was never there.
 #[derive(Default)]
@@ -40,6 +47,7 @@ struct Arriving {
     metadata: CallMetadata,
     /// None of it is kept any more if it was too long.
     body: Option<Vec<u8>>,
+    _buffer: SemaphorePermit<'static>,
 }
 
 // === impl Streams ===
@@ -57,9 +65,10 @@ impl Streams {
 // === impl Ours ===
 
 impl Ours {
-    /// Opened by its headers.
-    pub fn new(method: Method, metadata: CallMetadata) -> Ours {
-        Ours { arriving: Some(Arriving { method, metadata, body: Some(Vec::new()) }), room: 0 }
+    /// Opened by its headers. `None` if no buffer is free for its message.
+    pub fn new(method: Method, metadata: CallMetadata) -> Option<Ours> {
+        let buffer = BUFFERS.try_acquire_many((method.max_message() + METADATA_BYTES) as u32).ok()?;
+        Some(Ours { arriving: Some(Arriving { method, metadata, body: Some(Vec::new()), _buffer: buffer }), room: 0 })
     }
 
     /// Whether the caller has said all that it wants to say.
@@ -69,7 +78,7 @@ impl Ours {
 
     /// Takes in what the caller says; the call, once it is whole or cannot become one.
     pub fn hear(&mut self, stream: u32, bytes: &[u8], is_last: bool) -> Option<Call> {
-        let Arriving { method, metadata, body } = self.arriving.as_mut()?;
+        let Arriving { method, metadata, body, .. } = self.arriving.as_mut()?;
         let (method, max) = (*method, method.max_message());
         let request = match body {
             // Refused already.
@@ -99,10 +108,10 @@ mod tests {
     #[test]
     fn a_call_is_whole_when_the_caller_says_so_in_however_many_pieces() {
         let request = Ok(Request::Check(dnc_proto::v1::CheckRequest::default()));
-        let mut whole = Ours::new(Method::Check, CallMetadata::default());
+        let mut whole = Ours::new(Method::Check, CallMetadata::default()).expect("a buffer");
         assert_eq!(whole.hear(1, &[0; 5], true).map(|call| call.request), Some(request.clone()));
         assert!(whole.has_ended());
-        let mut pieces = Ours::new(Method::Check, CallMetadata::default());
+        let mut pieces = Ours::new(Method::Check, CallMetadata::default()).expect("a buffer");
         assert!(pieces.hear(1, &[0; 3], false).is_none());
         assert!(pieces.hear(1, &[0; 2], false).is_none());
         assert!(!pieces.has_ended());
@@ -114,7 +123,7 @@ mod tests {
         let mut streams = Streams::default();
         for stream in 0..MAX_ARRIVING_BULKS as u32 {
             assert!(streams.has_room(Method::Packed));
-            streams.ours.insert(stream, Ours::new(Method::Packed, CallMetadata::default()));
+            streams.ours.insert(stream, Ours::new(Method::Packed, CallMetadata::default()).expect("a buffer"));
         }
         assert!(!streams.has_room(Method::Packed) && streams.has_room(Method::Check));
         streams.ours.get_mut(&0).expect("there").hear(0, &[], true);
@@ -124,7 +133,7 @@ mod tests {
     #[test]
     fn a_call_that_is_too_long_is_refused_once_and_not_kept() {
         let max = Method::Check.max_message();
-        let mut long = Ours::new(Method::Check, CallMetadata::default());
+        let mut long = Ours::new(Method::Check, CallMetadata::default()).expect("a buffer");
         let refused = |call: Option<Call>| call.map(|call| call.request) == Some(Err(BadMessage::TooLong(max)));
         assert!(long.hear(1, &vec![0; max], false).is_none());
         assert!(refused(long.hear(1, &[0; 1], false)));

@@ -1,13 +1,13 @@
-//! An admitted HTTP request, for gRPC and REST: its ticket goes to the handler with the request, and stays with the response body.
+//! An admitted HTTP request, for gRPC and REST: its response names the tenant, and its ticket stays with the response body.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use dnc_pipeline::{AuthError, Ticket};
-use dnc_proto::TENANT_KEY;
+use dnc_proto::{TENANT_DEFAULTED_KEY, TENANT_KEY};
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use hyper::Request;
+use http::{HeaderMap, HeaderName, HeaderValue};
 use hyper::body::{Body, Bytes, Frame, SizeHint};
 
 /// A response body that occupies its request's admission slot until it is sent, and ends early if the key expires or is revoked.
@@ -21,15 +21,14 @@ pub struct AdmittedBody<B: Body> {
     is_over: bool,
 }
 
-/// Gives the handler the request's ticket, and the session and tenant of its key.
-pub fn attach<B>(ticket: &Ticket, request: &mut Request<B>) {
-    if let Some(session) = ticket.session() {
-        if let Some(tenant) = session.tenant() {
-            request.headers_mut().insert(TENANT_KEY, tenant.clone());
+/// Names the request's tenant in the headers of its response.
+pub fn name_tenant(ticket: &Ticket, headers: &mut HeaderMap) {
+    if let Some((name, is_defaulted)) = ticket.tenant_name() {
+        headers.insert(const { HeaderName::from_static(TENANT_KEY) }, name.clone());
+        if is_defaulted {
+            headers.insert(const { HeaderName::from_static(TENANT_DEFAULTED_KEY) }, HeaderValue::from_static("true"));
         }
-        request.extensions_mut().insert(session.clone());
     }
-    request.extensions_mut().insert(ticket.clone());
 }
 
 // === impl AdmittedBody ===

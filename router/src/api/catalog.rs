@@ -57,7 +57,7 @@ pub fn keys(catalog: &Catalog, keys: &[Arc<KeyRecord>]) -> v1::ListKeysResponse 
 /// An API key that was just made, and itself.
 pub fn created_key(made: &Created) -> v1::CreatedKey {
     let secret = made.key.expose().to_owned();
-    v1::CreatedKey { key: Some(key(&made.known.catalog, &made.record)), secret }
+    v1::CreatedKey { key: Some(key(&made.known.catalog, &made.record)), secret, notes: made.notes.clone() }
 }
 
 /// What is known of an API key.
@@ -102,7 +102,12 @@ fn registry_at(catalog: &Catalog, registry: &Registry, detail: Detail, now: Now)
         _ => String::new(),
     };
     let uncovered = if detail == Detail::Whole { gaps::uncovered(catalog, registry) } else { Vec::new() };
-    let notes = if detail == Detail::Whole { gaps::notes(registry, &uncovered, now.today) } else { Vec::new() };
+    let mut notes = Vec::new();
+    if detail == Detail::Whole {
+        notes = gaps::notes(registry, &uncovered, now.today);
+        let undecided = catalog.tenants.values().filter(|tenant| tenant.is_undecided(registry));
+        notes.extend(undecided.map(|tenant| undecided_note(tenant, registry)));
+    }
     v1::Registry {
         id: registry.id.0,
         name: registry.name.clone(),
@@ -275,7 +280,7 @@ pub fn activated(catalog: &Catalog, done: Activated) -> v1::ActivateVersionRespo
         before: done.before.map_or(0, |id| id.0),
         numbers: done.numbers,
         revision: done.revision,
-        notes: notes.unwrap_or_default(),
+        notes: [done.notes, notes.unwrap_or_default()].concat(),
     }
 }
 
@@ -366,7 +371,34 @@ pub fn tenant(catalog: &Catalog, tenant: &Tenant) -> v1::Tenant {
             registries: named(&tenant.terms.requires.registries),
         }),
         edition: tenant.edition,
+        declines: tenant
+            .options
+            .declines
+            .iter()
+            .filter_map(|id| Some(catalog.registries.get(id)?.name.clone()))
+            .collect(),
+        suspended: tenant.options.suspended.clone().unwrap_or_default(),
+        notes: tenant_notes(catalog, tenant),
     }
+}
+
+fn tenant_notes(catalog: &Catalog, tenant: &Tenant) -> Vec<String> {
+    let undecided = catalog.registries.values().filter(|registry| tenant.is_undecided(registry));
+    let overdue = tenant.options.exemption_sources.iter().filter(|(_, source)| source.is_overdue(clock::today()));
+    let overdue = overdue.map(|(name, source)| {
+        format!(
+            "the exemptions of source {name:?} do not apply, because it was last imported on {}; import it again",
+            source.imported_on
+        )
+    });
+    undecided.map(|registry| undecided_note(tenant, registry)).chain(overdue).collect()
+}
+
+fn undecided_note(Tenant { name: tenant, .. }: &Tenant, Registry { name: registry, .. }: &Registry) -> String {
+    format!(
+        "tenant {tenant} has neither subscribed to all of {registry} nor declined it, so numbers on that list are UNKNOWN for it; \
+         run `dnc tenant update {tenant} --holds {registry}=all` or `dnc tenant update {tenant} --declines {registry}`"
+    )
 }
 
 /// A rule.
@@ -433,6 +465,7 @@ mod tests {
             numbers: 10,
             by_area: BTreeMap::new(),
             checksum: 0,
+            additions: Default::default(),
             unconfirmed: BTreeSet::new(),
             report: LoadReport { added: 10, ..LoadReport::default() },
         };

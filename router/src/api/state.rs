@@ -174,7 +174,8 @@ fn pipeline(
     outputs: Outputs,
 ) -> Pipeline {
     let &Options { max_in_flight, max_connections, max_bulk_grpc, max_bulk_rest, authentication: mode, .. } = options;
-    let limits = Limits { deadline: options.deadline(), max_in_flight, max_connections, max_bulk_grpc, max_bulk_rest };
+    let (deadline, max_request_memory) = (options.deadline(), options.request_memory());
+    let limits = Limits { deadline, max_in_flight, max_request_memory, max_connections, max_bulk_grpc, max_bulk_rest };
     let auth = AuthSettings { mode, admin_key, tokens, tenant_limits: options.tenant_limits.clone() };
     Pipeline::new(cluster.clone(), limits, auth, Vec::new(), outputs)
 }
@@ -205,7 +206,7 @@ mod tests {
             let bulk = v1::BulkGrantExemptionsRequest { items, source, ..Default::default() };
             state.exemptions.grant_bulk(TENANT, bulk).await.expect("granted");
             match fake.written().pop() {
-                Some((_, ShardCommand::GrantMany { grants })) => grants.len(),
+                Some((_, ShardCommand::GrantMany { grants, .. })) => grants.len(),
                 other => panic!("{other:?}"),
             }
         };

@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use dnc_audit::{Audit, Outcome};
-use dnc_cluster::actor;
-use dnc_core::access::Principal;
+use dnc_cluster::{SharedCluster, actor};
 use dnc_core::audit::Actor;
 use dnc_core::ids::TenantId;
 use dnc_events::{Closing, Error, Message, Subscription};
@@ -15,7 +14,7 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 
-use super::state::State;
+use super::operations::{self, Call};
 use dnc_pipeline::Session;
 
 /// Who takes no message for so long is sent away.
@@ -42,23 +41,23 @@ pub struct Subscriber {
 
 impl Subscriber {
     /// One who wants nothing yet.
-    pub fn new(
-        state: &State,
-        tenant: TenantId,
-        (by, session): (&Principal, Option<Session>),
-        door: &'static str,
-    ) -> Result<Subscriber, Error> {
-        let subscription = state.events.subscribe(tenant, by)?;
-        let (stop, key) = (state.stop.clone(), session.clone());
-        let key_ended = async {
+    pub fn new(call: &Call, tenant: TenantId, door: &'static str) -> operations::Result<Subscriber> {
+        let subscription = call.events.subscribe(tenant, &call.principal()?)?;
+        let session = call.ticket.session().cloned();
+        let (stop, key, cluster) = (call.stop.clone(), session.clone(), call.cluster.clone());
+        let key_ended = async move {
             match key {
-                Some(session) => session.ended().await,
+                Some(session) if session.tenant().is_some() => tokio::select! {
+                    _ = session.ended() => {}
+                    () = suspended(&cluster, tenant) => {}
+                },
+                Some(session) => _ = session.ended().await,
                 None => pending().await,
             }
         };
         let end =
-            async move { stop.run_until_cancelled(key_ended).await.map_or(Closing::Shutdown, |_| Closing::KeyEnded) };
-        let (audit, by) = (state.audit.clone(), actor::current());
+            async move { stop.run_until_cancelled(key_ended).await.map_or(Closing::Shutdown, |()| Closing::KeyEnded) };
+        let (audit, by) = (call.audit.clone(), actor::current());
         audit.note(Some(tenant), &by, None, &Outcome::of("stream_opened").with("door", door));
         Ok(Subscriber { subscription, session, end: end.boxed(), audit, tenant, by, door, sent: 0, closed: None })
     }
@@ -111,6 +110,16 @@ impl Subscriber {
         });
         let last = stream::once(last).filter_map(async |ended| ended.ok().flatten());
         Ok(stream::iter([first]).chain(ReceiverStream::new(messages)).chain(last))
+    }
+}
+
+/// Resolves when the tenant is suspended.
+async fn suspended(cluster: &SharedCluster, tenant: TenantId) {
+    let mut revisions = cluster.cache().subscribe();
+    while cluster.known().catalog.tenants.get(&tenant).is_none_or(|tenant| tenant.options.suspended.is_none()) {
+        if revisions.changed().await.is_err() {
+            return pending().await;
+        }
     }
 }
 

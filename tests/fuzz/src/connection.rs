@@ -30,7 +30,7 @@ impl Judge for Echo {
 
     fn judge(&self, calls: Vec<Call>) -> BoxStream<'static, Vec<Answer<()>>> {
         let answer = |call: Call| {
-            let reply = EncodedReply { request_id: "id".into(), body: EncodedReply::body(&v1::CheckResponse { may_call: true, ..Default::default() }) };
+            let reply = EncodedReply { request_id: "id".into(), tenant: None, body: EncodedReply::body(&v1::CheckResponse { may_call: true, ..Default::default() }) };
             Answer { stream: call.stream, told: Ok(reply), _permit: None }
         };
         stream::iter(calls.into_iter().rev().map(answer).map(|answer| vec![answer]).collect::<Vec<_>>()).boxed()

@@ -9,6 +9,6 @@ mod acts;
 mod proof;
 mod truth;
 
-pub use self::acts::Acts;
+pub use self::acts::{Acts, BRANDS, TENANTS};
 pub use self::proof::{Entries, proven};
-pub use self::truth::{SOURCES, Source, Truth, all};
+pub use self::truth::{SOURCES, Source, Truth, ago, all};

@@ -1,6 +1,6 @@
 //! Whether an answer that says CLEAR has proof.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, Result, ensure};
 use dnc_core::number::PhoneNumber;
@@ -20,6 +20,12 @@ pub struct Entries {
     pub opt_outs: BTreeMap<PhoneNumber, Vec<Option<String>>>,
     /// Numbers with an exemption that was granted after their last opt-out.
     pub exempt: BTreeMap<PhoneNumber, String>,
+    /// The ids of the consents from a file that were not withdrawn.
+    pub consents: BTreeMap<PhoneNumber, String>,
+    /// The numbers whose consent was withdrawn.
+    pub withdrawn: BTreeSet<PhoneNumber>,
+    /// The litigators that were added by hand.
+    pub litigators: BTreeSet<PhoneNumber>,
 }
 
 /// Refuses an answer of CLEAR that nothing proves: to a call for this brand, if one is named.
@@ -27,6 +33,7 @@ pub fn proven(truth: Truth, entries: &Entries, number: PhoneNumber, brand: &str,
     let mut standing = entries.opt_outs.get(&number).into_iter().flatten();
     let holds = |scope: &Option<String>| brand.is_empty() || scope.as_ref().is_none_or(|scope| scope == brand);
     ensure!(!standing.any(holds), "its owner asked not to be called");
+    ensure!(!entries.litigators.contains(&number), "it is a litigator's");
     for source in Source::of(number) {
         let of_source = |evidence: &&Evidence| evidence.registry == source.registry;
         let evidence = answer.evidence.iter().find(of_source);
@@ -35,7 +42,8 @@ pub fn proven(truth: Truth, entries: &Entries, number: PhoneNumber, brand: &str,
         let age = today().since(date)?.get_days();
         ensure!(age <= MAX_AGE, "the list of {} is of {date}", source.registry);
         if truth.holds(source, number, date) {
-            let exempt = evidence.lifted && entries.exempt.contains_key(&number);
+            let exempt =
+                evidence.lifted && (entries.exempt.contains_key(&number) || entries.consents.contains_key(&number));
             ensure!(exempt, "{} held it on {date}, and the answer says otherwise", source.registry);
         }
     }

@@ -4,7 +4,7 @@ use anyhow::{Context, Result, ensure};
 use dnc_client::Client;
 use dnc_proto::v1;
 use dnc_tests::cluster::Cluster;
-use dnc_tests::ordinary::{Acts, Truth, all, proven};
+use dnc_tests::ordinary::{Acts, BRANDS, Source, TENANTS, Truth, all, proven};
 
 /// Acts in the test of every day.
 const ACTS: usize = 100;
@@ -46,18 +46,35 @@ async fn clear_has_proof(seed: u64, acts: usize) -> Result<()> {
 
 /// Holds every answer that says CLEAR against the truth; how many there were.
 async fn judge(client: &Client, truth: Truth, people: &Acts, when: &str) -> Result<usize> {
-    let mut clear = 0;
-    for brand in ["", "north", "NORTH", "south"] {
+    let (mut clear, mut listed_by_state) = (0, std::collections::BTreeSet::new());
+    let calls = TENANTS
+        .iter()
+        .zip(&people.entries)
+        .flat_map(|tenant| [("", ""), BRANDS[1], BRANDS[4], BRANDS[5]].map(|brand| (tenant, brand)));
+    for ((tenant, entries), (brand, meant)) in calls {
         let item = |number: &dnc_core::number::PhoneNumber| v1::BulkItem {
             phone_number: number.to_string(),
             ..v1::BulkItem::default()
         };
         let items = all().iter().map(item).collect();
         let request = v1::BulkCheckRequest { items, brand: brand.into(), ..v1::BulkCheckRequest::default() };
-        let answer = client.bulk_check(request).await?;
+        let answer = client.clone().for_tenant(tenant)?.bulk_check(request).await?;
+        let is_on_state_list =
+            |answer: &v1::CheckResponse| answer.evidence.iter().any(|one| one.registry == "tx" && one.listed);
+        listed_by_state.extend(
+            all().into_iter().zip(&answer.results).filter(|(_, it)| is_on_state_list(it)).map(|(number, _)| number),
+        );
         for (number, answer) in all().into_iter().zip(&answer.results).filter(|(_, answer)| answer.may_call) {
-            let proof = proven(truth, &people.entries, number, &brand.to_lowercase(), answer);
-            proof.with_context(|| format!("{number} is CLEAR for brand {brand:?} {when}"))?;
+            // Without a subscription there is no evidence from the state's list. The first tenant's results show what is on it.
+            if *tenant != TENANTS[0] && Source::of(number).count() > 1 {
+                ensure!(
+                    !listed_by_state.contains(&number) || entries.exempt.contains_key(&number),
+                    "{number} is on an undecided list"
+                );
+                continue;
+            }
+            let proof = proven(truth, entries, number, meant, answer);
+            proof.with_context(|| format!("{number} is CLEAR for {tenant} and brand {brand:?} {when}"))?;
             clear += 1;
         }
     }

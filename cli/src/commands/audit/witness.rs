@@ -110,7 +110,7 @@ impl Signing {
             }
         };
         let line = checkpoint.cosign(&self.key, jiff::Timestamp::now().as_second().try_into()?);
-        let mut file = Whole::create(Some(self.folder.join(CHECKPOINT)))?;
+        let mut file = Whole::with_mode(self.folder.join(CHECKPOINT), 0o666)?;
         file.write(checkpoint.to_string().as_bytes())?;
         file.finish()?;
         *signed = checkpoint.tree();

@@ -48,6 +48,12 @@ pub struct Import {
     /// Replace them though the file lacks a tenth of them or names twice as many, or only other sources have any.
     #[arg(long, requires = "replace")]
     force: bool,
+    /// Only end the exemptions that the file withdraws, and grant none. Works although the file has bad lines or changes much.
+    #[arg(long, requires = "replace")]
+    withdrawals_only: bool,
+    /// Also grant exemptions that an earlier file withdrew. Without this, restoring one needs a later date.
+    #[arg(long, conflicts_with = "withdrawals_only")]
+    restore_withdrawn: bool,
     /// Read the file and say what would be done; nothing is changed.
     #[arg(long)]
     dry_run: bool,
@@ -91,23 +97,34 @@ impl Import {
             self.file.clone(),
             ReadOptions { usual: usual.clone(), ignored: self.ignore_column.clone(), only, today, begins },
         );
-        let Contents { rows, ended: over } = spawn_blocking(move || rows::read(&file, &asked)).await??;
+        let Contents { rows, ended: over, fault, unreadable } =
+            spawn_blocking(move || rows::read(&file, &asked)).await??;
         if over > 0 {
             output::note(format_args!("{} rows have ended: they count as not named", output::thousands(over)));
         }
         let (mut left_out, mut doubt) = (LeftOut::default(), None);
         if self.replace {
-            left_out = replace::left_out(&client, &self.source, &rows).await?;
-            doubt = if self.force { None } else { left_out.doubt(&client, &self.source).await? };
+            left_out = replace::left_out(&client, &self.source, &rows, &unreadable).await?;
+            doubt =
+                if self.force || self.withdrawals_only { None } else { left_out.doubt(&client, &self.source).await? };
         }
+        match fault {
+            Some(fault) if self.withdrawals_only => output::warning(fault.trim_start_matches("nothing was sent: ")),
+            Some(fault) => bail!("{fault}{}", left_out.warning()),
+            None => {}
+        }
+        let rows = if self.withdrawals_only { Vec::new() } else { rows };
         if self.dry_run {
             return self.tell(&rows, &left_out, doubt);
         }
         if let Some(doubt) = doubt {
-            bail!("{doubt}: nothing was changed; --force if that is right");
+            bail!("{doubt}: nothing was changed; --force if that is right{}", left_out.warning());
         }
         // First, so that at no time more is exempt than one of the two files says.
         let ended = left_out.end(&client, &self.source, &self.granted_by).await?;
+        if self.withdrawals_only {
+            return Tally::default().print(self.caller.output, 0, ended).map(|()| ExitCode::SUCCESS);
+        }
         self.send(&client, &rows, &usual, ended).await
     }
 
@@ -120,7 +137,8 @@ impl Import {
         let parts = stream::iter(rows.chunks(size.items())).take_until(halt.clone().cancelled_owned());
         let answers = parts.map(|part| {
             let items = part.iter().map(|row| row.request(usual)).collect();
-            let request = BulkGrantExemptionsRequest { items, source: self.source.clone(), request_id: String::new() };
+            let (source, restore_withdrawn) = (self.source.clone(), self.restore_withdrawn);
+            let request = BulkGrantExemptionsRequest { items, source, request_id: String::new(), restore_withdrawn };
             let (client, stop) = (&client, &stop);
             async move { (part, unless_stopped(stop, client.bulk_grant_exemptions(request)).await) }
         });
@@ -134,7 +152,7 @@ impl Import {
         bar.finish_and_clear();
         if self.replace && outcome.is_ok() && !stop.is_cancelled() {
             // Another import of the source may have run beside this one.
-            match replace::left_out(&client, &self.source, rows).await {
+            match replace::left_out(&client, &self.source, rows, &Default::default()).await {
                 Ok(now) => (tally.left, tally.gone) = (now.count(), tally.exempted.saturating_sub(now.known())),
                 Err(why) => outcome = Err(why.context("whether the source has other exemptions now is not known")),
             }
@@ -209,7 +227,10 @@ impl Tally {
         let shown = output::thousands;
         for (count, what) in [
             (ended, "ended: the file does not name them, or for an earlier day"),
-            (self.older, "changed nothing: an opt-out, a revocation or the exemption that stands is newer"),
+            (
+                self.older,
+                "changed nothing: an opt-out, a revocation, a withdrawal or the exemption that stands is newer",
+            ),
             (self.refused, "refused"),
             (self.open, "not confirmed"),
             (

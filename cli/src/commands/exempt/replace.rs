@@ -33,15 +33,27 @@ pub struct LeftOut {
     /// What stands as the file says it, or for an earlier day.
     known: HashSet<(PhoneNumber, Ground)>,
     ending: Vec<NamedExemption>,
+    /// Those of `ending` that the file names with an earlier day or on an unreadable line, by id. A later file may restore them.
+    corrected: HashSet<String>,
 }
 
 /// Looks for what stands of a source and is not in its file, or for an earlier day there.
-pub async fn left_out(client: &Client, source: &str, rows: &[Row]) -> Result<LeftOut> {
+pub async fn left_out(
+    client: &Client,
+    source: &str,
+    rows: &[Row],
+    unreadable: &BTreeSet<PhoneNumber>,
+) -> Result<LeftOut> {
     let days: Days = rows.iter().map(|row| ((row.number, row.ground), row.since)).collect();
     let mut left_out = LeftOut { named: days.len() as u64, ..LeftOut::default() };
     let question = SearchExemptionsRequest { source: source.into(), limit: PAGE, ..Default::default() };
     let page = |found: Vec<Exemption>| {
-        found.into_iter().try_for_each(|one| left_out.note(one, &days))?;
+        found.into_iter().try_for_each(|one| {
+            if one.phone_number.parse().is_ok_and(|number| unreadable.contains(&number)) {
+                left_out.corrected.insert(one.exemption_id.clone());
+            }
+            left_out.note(one, &days)
+        })?;
         Ok(ControlFlow::Continue(()))
     };
     pages(client, question, page).await.context("read what the source has said before")?;
@@ -76,6 +88,7 @@ impl LeftOut {
             self.known.insert(known);
         } else {
             let Exemption { phone_number, exemption_id, .. } = one;
+            self.corrected.extend(days.contains_key(&known).then(|| exemption_id.clone()));
             self.ending.push(NamedExemption { phone_number, exemption_id });
         }
         Ok(())
@@ -84,6 +97,18 @@ impl LeftOut {
     /// How many would end.
     pub fn count(&self) -> u64 {
         self.ending.len() as u64
+    }
+
+    /// What stays exempt if the file is rejected.
+    pub fn warning(&self) -> String {
+        match self.count() {
+            0 => String::new(),
+            count => format!(
+                "\nWARNING: {} exemptions that this file withdraws are STILL IN FORCE, so those numbers can still be CLEAR. To apply only \
+                 the withdrawals, run the same command with --withdrawals-only",
+                thousands(count)
+            ),
+        }
     }
 
     /// How many stand that the file names.
@@ -112,12 +137,17 @@ impl LeftOut {
 
     /// Ends them; how many there were.
     pub async fn end(self, client: &Client, source: &str, by: &str) -> Result<u64> {
-        for part in self.ending.chunks(BATCH) {
+        let (corrected, withdrawn): (Vec<_>, Vec<_>) =
+            self.ending.iter().cloned().partition(|one| self.corrected.contains(&one.exemption_id));
+        let parts =
+            withdrawn.chunks(BATCH).map(|part| (part, false)).chain(corrected.chunks(BATCH).map(|part| (part, true)));
+        for (part, corrected) in parts {
             let request = BulkRevokeExemptionsRequest {
                 items: part.to_vec(),
                 reason: format!("the file of {source} does not say it any more"),
                 revoked_by: by.into(),
                 left_out: true,
+                corrected,
                 request_id: String::new(),
             };
             let answer = client.bulk_revoke_exemptions(request).await.map_err(explain);

@@ -37,6 +37,10 @@ pub struct Contents {
     pub rows: Vec<Row>,
     /// How many were left out since their time is over.
     pub ended: u64,
+    /// Why the file cannot be imported. Its withdrawals can still be applied.
+    pub fault: Option<String>,
+    /// The numbers on lines that cannot be read.
+    pub unreadable: BTreeSet<PhoneNumber>,
 }
 
 /// What a file is read by.
@@ -71,6 +75,7 @@ pub fn read(path: &Path, asked: &ReadOptions) -> Result<Contents> {
     let file = File::open(path).with_context(|| format!("read {}", path.display()))?;
     let name = path.file_name().map_or_else(String::new, |name| name.to_string_lossy().into_owned());
     let (mut header, mut rows, mut bad, mut named) = (None, Vec::new(), 0_u64, Vec::new());
+    let mut unreadable = BTreeSet::new();
     table(&name, BufReader::new(file), &Options::default(), &mut |line, cells| {
         let cells = cells.map_err(|why| why.to_string());
         let done = match (&header, cells) {
@@ -78,7 +83,9 @@ pub fn read(path: &Path, asked: &ReadOptions) -> Result<Contents> {
                 header = Some(cells.map_err(anyhow::Error::msg).and_then(|names| columns(&names, asked)));
                 Ok(())
             }
-            (Some(Ok(columns)), Ok(cells)) => exemptions(line, columns, &cells, asked, &mut rows),
+            (Some(Ok(columns)), Ok(cells)) => exemptions(line, columns, &cells, asked, &mut rows).inspect_err(|_| {
+                unreadable.extend(cells.iter().filter_map(|cell| PhoneNumber::parse(original(cell)).ok()))
+            }),
             (Some(Ok(_)), Err(why)) => Err(why),
             (Some(Err(_)), _) => Ok(()),
         };
@@ -91,15 +98,15 @@ pub fn read(path: &Path, asked: &ReadOptions) -> Result<Contents> {
     })?;
     header.context("the file is empty")??;
     let more = if bad > NAMED as u64 { format!("; and {} more", bad - NAMED as u64) } else { String::new() };
-    ensure!(bad == 0, "nothing was sent: {}{more}", named.join("; "));
-    let all = latest(rows)?;
+    let (all, conflict) = latest(rows);
     let (over, rows): (Vec<Row>, Vec<Row>) = all.into_iter().partition(|row| row.has_ended);
-    ensure!(!rows.is_empty(), "the file names nobody");
-    Ok(Contents { rows, ended: over.len() as u64 })
+    let fault = (bad > 0).then(|| format!("nothing was sent: {}{more}", named.join("; "))).or(conflict);
+    let fault = fault.or_else(|| rows.is_empty().then(|| "the file names nobody".into()));
+    Ok(Contents { rows, ended: over.len() as u64, fault, unreadable })
 }
 
-/// Of several days for one number, ground and source the latest, as the cluster keeps them.
-fn latest(mut rows: Vec<Row>) -> Result<Vec<Row>> {
+/// Of several days for one number, ground and source the latest, as the cluster keeps them; and a fault if two conflict.
+fn latest(mut rows: Vec<Row>) -> (Vec<Row>, Option<String>) {
     rows.sort_by(|one, other| one.about().cmp(&other.about()).then(other.since.cmp(&one.since)));
     let mut doubtful = None;
     rows.dedup_by(|row, latest| {
@@ -112,11 +119,11 @@ fn latest(mut rows: Vec<Row>) -> Result<Vec<Row>> {
         }
         is_same
     });
-    if let Some((one, other)) = doubtful {
-        bail!("nothing was sent: lines {one} and {other} say the same but for expires_at: leave one of them out");
-    }
     rows.sort_by_key(|row| row.line);
-    Ok(rows)
+    let conflict = |(one, other)| {
+        format!("nothing was sent: lines {one} and {other} say the same but for expires_at: leave one of them out")
+    };
+    (rows, doubtful.map(conflict))
 }
 
 /// Names that differ in case, spaces, hyphens and underscores alone are the same.
@@ -287,7 +294,7 @@ mod tests {
             [one.phone_number, one.ground, one.since, one.granted_by, one.notes].join(" ").trim().to_owned()
         };
         let said = super::read(&path, asked).map_err(|why| why.to_string())?;
-        Ok(said.rows.into_iter().map(shown).collect())
+        said.fault.map_or_else(|| Ok(said.rows.into_iter().map(shown).collect()), Err)
     }
 
     #[test]

@@ -58,10 +58,14 @@ impl BulkAdd {
     pub async fn run(self) -> Result<ExitCode> {
         let usual = self.says.request(self.reason, self.added_by);
         let partial = self.bulk.partial;
+        let warned = std::sync::Mutex::new(std::collections::BTreeSet::new());
         let send = async |client: &Client, lines: &[Line], request_id: String| {
             let items = lines.iter().map(|line| item(&usual, line)).collect();
             let request = BulkAddSuppressionsRequest { items, partial, request_id };
-            client.bulk_add_suppressions(request).await.map(|answer| answer.results)
+            let answer = client.bulk_add_suppressions(request).await?;
+            let mut warned = warned.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+            answer.notes.iter().filter(|note| warned.insert((*note).clone())).for_each(crate::output::warning);
+            Ok(answer.results)
         };
         let own_id = |extent: Extent| name::of(&self.file, extent.longest, &usual).map(Some);
         self.bulk.run(BulkOperation::Add, &self.file, &Options::default(), own_id, send).await

@@ -152,6 +152,7 @@ impl Add {
         };
         let answer = client(&self.caller)?.add_suppression(request).await;
         let answer = answer.map_err(explain).context("add the suppression")?;
+        answer.notes.iter().for_each(output::warning);
         let (id, number, registry) = (answer.suppression_id, answer.phone_number, answer.registry);
         let ended = answer.exemptions_ended;
         match self.caller.output {

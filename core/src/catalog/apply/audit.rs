@@ -1,11 +1,10 @@
-//! The audit log: opened and closed, the policies of tenants, and the record that a change leaves.
+//! The audit log: opened and closed, and the record that a change leaves.
 
 use std::sync::Arc;
 
-use crate::audit::{self, Actor, MAX_WAITING, OpenLog, Policy, Recording, Waiting};
+use crate::audit::{self, Actor, MAX_WAITING, OpenLog, Waiting};
 use crate::catalog::{Catalog, Change, Decision, Refusal};
 use crate::ids::{RegistryId, TenantId};
-use crate::tenant::Tenant;
 
 impl Catalog {
     /// Applies a change, and keeps its record if it has changed something.
@@ -15,12 +14,14 @@ impl Catalog {
         }
         // Neither a stolen key nor the cluster's own repairs wait for an archive, and no call passes for it.
         let is_urgent =
-            matches!(change, Change::RevokeKey { .. } | Change::CloseAudit | Change::SetRollout { stage: None, .. });
+            matches!(change, Change::RevokeKey { .. } | Change::CloseAudit | Change::SetRollout { stage: None, .. })
+                || matches!(&change, Change::PatchTenant(patch) if patch.only_enforces());
         let can_wait = by.is_some() && !is_urgent;
-        if can_wait && self.audit.waiting.len() >= MAX_WAITING {
+        let (before, tenant) = (self.revision, self.tenant_of(&change));
+        let owners = || self.audit.waiting.values().map(|record| record.tenant);
+        if can_wait && self.check_share("audit records", MAX_WAITING, tenant, owners()).is_err() {
             return Decision::Refused(Refusal::ArchiveBehind);
         }
-        let (before, tenant) = (self.revision, self.tenant_of(&change));
         let decision = self.apply_bare(change.clone());
         if self.revision > before {
             let revision = self.revision;
@@ -43,6 +44,7 @@ impl Catalog {
             | Change::SetRollout { tenant, .. }
             | Change::SetWebhook { tenant, .. }
             | Change::RemoveWebhook { tenant, .. } => Some(*tenant),
+            Change::PatchTenant(patch) => Some(patch.tenant),
             Change::AddRule(rule) => rule.tenant,
             Change::RemoveRule { rule } => self.rules.get(rule)?.tenant,
             Change::CreateKey(key) | Change::RotateKey { successor: key, .. } => key.tenant,
@@ -78,30 +80,6 @@ impl Catalog {
         }
         self.done()
     }
-
-    pub(super) fn set_audit_policy(
-        &mut self,
-        tenant: TenantId,
-        edition: u64,
-        policy: Policy,
-    ) -> Result<Decision, Refusal> {
-        self.check_level(audit::LEVEL)?;
-        let known = self.tenants.get(&tenant).ok_or(Refusal::UnknownTenant)?;
-        if known.audit == policy {
-            return self.done();
-        }
-        if known.edition != edition {
-            return Err(Refusal::Edited);
-        }
-        let becomes_strict = policy.recording == Recording::Strict && known.audit.recording != Recording::Strict;
-        if becomes_strict && self.audit.log.is_none() {
-            return Err(Refusal::NoLog);
-        }
-        let changed = Tenant { audit: policy, edition: edition + 1, ..known.as_ref().clone() };
-        self.tenants.insert(changed);
-        self.bump_view();
-        self.done()
-    }
 }
 
 #[cfg(test)]
@@ -109,6 +87,7 @@ mod tests {
     use super::super::founded;
     use super::*;
     use crate::access::KeyId;
+    use crate::audit::{Policy, Recording};
     use crate::tenant::{DEFAULT_TENANT_ID, Terms};
 
     fn open() -> Catalog {

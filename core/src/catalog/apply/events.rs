@@ -1,30 +1,13 @@
-//! What tenants set about the gate and about events: rollouts and webhooks.
+//! The webhooks of tenants.
 
 use crate::catalog::{Catalog, Decision, Refusal};
 use crate::feed::LEVEL;
-use crate::gate::{Stage, can_roll_out};
-use crate::ids::{RegistryId, TenantId};
+use crate::ids::TenantId;
 use crate::registry::check_name;
 use crate::tenant::Tenant;
 use crate::webhook::{MAX_OF_TENANT, MAX_WEBHOOKS, Webhook};
 
 impl Catalog {
-    pub(super) fn set_rollout(
-        &mut self,
-        tenant: TenantId,
-        registry: RegistryId,
-        stage: Option<Stage>,
-    ) -> Result<Decision, Refusal> {
-        let mut changed = self.tenant_for_events(tenant)?;
-        let known = self.registries.get(&registry).filter(|known| known.owner.is_none_or(|owner| owner == tenant));
-        match (known.ok_or(Refusal::UnknownRegistry)?.kind, stage) {
-            (_, None) => changed.rollout.remove(&registry),
-            (kind, Some(stage)) if can_roll_out(kind) => changed.rollout.insert(registry, stage),
-            (_, Some(_)) => return Err(Refusal::AlwaysEnforced),
-        };
-        self.replace_tenant(changed)
-    }
-
     pub(super) fn set_webhook(
         &mut self,
         tenant: TenantId,
@@ -33,10 +16,6 @@ impl Catalog {
     ) -> Result<Decision, Refusal> {
         check_name(&name)?;
         let mut changed = self.tenant_for_events(tenant)?;
-        let is_full = || {
-            changed.webhooks.len() >= MAX_OF_TENANT
-                || self.tenants.values().map(|tenant| tenant.webhooks.len()).sum::<usize>() >= MAX_WEBHOOKS
-        };
         match changed.webhooks.get(&name) {
             Some(known) if *known == webhook => {}
             Some(_) if webhook.edition == 1 => return Err(Refusal::WebhookNameTaken),
@@ -45,8 +24,11 @@ impl Catalog {
             }
             Some(_) => {}
             None if webhook.edition != 1 => return Err(Refusal::UnknownWebhook),
-            None if is_full() => return Err(Refusal::Full("webhooks".into())),
-            None => {}
+            None if changed.webhooks.len() >= MAX_OF_TENANT => return Err(Refusal::Full("webhooks".into())),
+            None => {
+                let owners = self.tenants.values().flat_map(|owner| owner.webhooks.keys().map(|_| Some(owner.id)));
+                self.check_share("webhooks", MAX_WEBHOOKS, Some(tenant), owners)?;
+            }
         }
         changed.webhooks.insert(name, webhook);
         self.replace_tenant(changed)

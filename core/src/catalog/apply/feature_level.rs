@@ -24,7 +24,7 @@ impl Catalog {
             return Err(Refusal::LevelStays { now: self.level, asked: to });
         }
         self.level = to;
-        if to == 1 && self.tell_states_apart() {
+        if self.correct_defaults(to) {
             self.bump_view()
         } else {
             self.bump()
@@ -32,14 +32,9 @@ impl Catalog {
         self.done()
     }
 
-    /// In release 0.1, business relationships lifted the listings of every state as long as those of the federation. Where
-    /// nobody said otherwise, what is known of the state counts from now on. Says whether that changed anything.
-    fn tell_states_apart(&mut self) -> bool {
-        let mut changed = false;
-        for registry in self.registries.values_mut() {
-            changed |= registry.tell_state_apart();
-        }
-        changed
+    /// Corrects the registry defaults that were wrong before this level. Returns whether that changed anything.
+    fn correct_defaults(&mut self, level: u32) -> bool {
+        self.registries.values_mut().fold(false, |changed, registry| registry.correct_defaults(level) | changed)
     }
 
     /// Keeps the level from rising beyond the one that it has, or lets it rise.

@@ -53,12 +53,13 @@ impl Catalog {
         if key.tenant.is_some_and(|tenant| !self.tenants.contains_key(&tenant)) {
             return Err(Refusal::UnknownTenant);
         }
-        if self.keys.all.len() >= MAX_KEYS {
-            let live = self.keys.all.iter().filter(|(_, known)| known.is_live(key.created_ms));
-            self.keys.all = live.map(|(id, known)| (*id, Arc::clone(known))).collect();
+        let live = || self.keys.all.iter().filter(|(_, known)| known.is_live(key.created_ms));
+        // Below this no tenant can have its share, and counting takes a while.
+        if self.keys.all.len() >= MAX_KEYS / 4 {
+            self.check_share("keys", MAX_KEYS, key.tenant, live().map(|(_, known)| known.tenant))?;
         }
         if self.keys.all.len() >= MAX_KEYS {
-            return Err(Refusal::Full("keys".into()));
+            self.keys.all = live().map(|(id, known)| (*id, Arc::clone(known))).collect();
         }
         self.keys.all.insert(key.id, Arc::new(key));
         Ok(())

@@ -19,6 +19,10 @@ use std::collections::BTreeMap;
 
 use super::{Catalog, Change, Decision, Refusal};
 use crate::codec::{self, CodecError};
+use crate::ids::TenantId;
+use crate::release::TENANT_ISOLATION;
+use crate::share::{Claimant, Shortage, Usage};
+use crate::tenant::SettingsPatch;
 
 impl Catalog {
     /// Opens a command of the log and applies it. One that release 0.1 wrote is applied as it did that: it did not remember what
@@ -75,7 +79,9 @@ impl Catalog {
             Change::Discard { registry, version } => self.discard(registry, version),
             Change::Forget { registry, versions, holding } => self.forget(registry, &versions, &holding),
             Change::CreateTenant { name, terms } => self.create_tenant(name, terms),
-            Change::UpdateTenant { tenant, edition, terms } => self.update_tenant(tenant, edition, terms),
+            Change::UpdateTenant { tenant, edition, terms } => {
+                self.patch_tenant(0, SettingsPatch { terms: Some(terms), ..SettingsPatch::new(tenant, Some(edition)) })
+            }
             Change::AddRule(rule) => self.add_rule(rule),
             Change::RemoveRule { rule } => self.remove_rule(rule),
             Change::ClaimSync { registry, claim } => self.claim_sync(registry, claim),
@@ -99,13 +105,38 @@ impl Catalog {
             Change::OpenAudit { key } => self.open_audit(key),
             Change::CloseAudit => self.close_audit(),
             Change::Archived { through } => self.forget_archived(through),
-            Change::SetAuditPolicy { tenant, edition, policy } => self.set_audit_policy(tenant, edition, policy),
-            Change::SetRollout { tenant, registry, stage } => self.set_rollout(tenant, registry, stage),
+            Change::SetAuditPolicy { tenant, edition, policy } => {
+                let patch = SettingsPatch { audit: Some(policy), ..SettingsPatch::new(tenant, Some(edition)) };
+                self.patch_tenant(crate::audit::LEVEL, patch)
+            }
+            Change::SetRollout { tenant, registry, stage } => {
+                let patch = SettingsPatch { rollout: [(registry, stage)].into(), ..SettingsPatch::new(tenant, None) };
+                self.patch_tenant(crate::feed::LEVEL, patch)
+            }
+            Change::PatchTenant(patch) => self.patch_tenant(TENANT_ISOLATION, *patch),
             Change::SetWebhook { tenant, name, webhook } => self.set_webhook(tenant, name, *webhook),
             Change::RemoveWebhook { tenant, name } => self.remove_webhook(tenant, &name),
         };
         debug_assert!(self.revision == before || self.revision == before + 1);
         decision.unwrap_or_else(Decision::Refused)
+    }
+
+    /// Rejects one more entry for `owner` beyond the limit or the owner's share. `owners` has the owner of each existing entry.
+    fn check_share(
+        &self,
+        what: &str,
+        limit: usize,
+        owner: Option<TenantId>,
+        owners: impl Iterator<Item = Option<TenantId>>,
+    ) -> Result<(), Refusal> {
+        let (total, own) = owners.fold((0, 0), |(total, own), other| (total + 1, own + usize::from(other == owner)));
+        // Only administrators create entries without an owner, so those have no share.
+        let has_share = owner.is_some() && self.level >= TENANT_ISOLATION && self.tenants.len() > 1;
+        let claimant = if has_share { Claimant::Tenant } else { Claimant::OnlyTenant };
+        Usage { limit, total, own }.check(claimant, 1).map_err(|why| match why {
+            Shortage::Limit => Refusal::Full(what.into()),
+            Shortage::Share => Refusal::ShareUsed(what.into()),
+        })
     }
 
     fn bump(&mut self) -> u64 {

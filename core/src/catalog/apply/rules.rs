@@ -19,17 +19,16 @@ impl Catalog {
         if rule.description.len() > MAX_TEXT || rule.author.len() > MAX_TEXT {
             return Err(Refusal::BadRule);
         }
-        if self.rules.len() >= MAX_RULES {
-            return Err(Refusal::Full("rules".into()));
+        // Below this no tenant can have its share, and counting takes a while.
+        if self.rules.len() >= MAX_RULES / 4 {
+            self.check_share("rules", MAX_RULES, rule.tenant, self.rules.values().map(|other| other.tenant))?;
         }
         if let Pattern::Regex(text) = &rule.pattern {
-            let regexes = self.rules.values().filter(|r| matches!(r.pattern, Pattern::Regex(_))).count();
+            let regexes = self.rules.values().filter(|r| matches!(r.pattern, Pattern::Regex(_)));
             if text.len() > MAX_REGEX_BYTES {
                 return Err(Refusal::BadRule);
             }
-            if regexes >= MAX_REGEX_RULES {
-                return Err(Refusal::Full("regular expressions".into()));
-            }
+            self.check_share("regular expressions", MAX_REGEX_RULES, rule.tenant, regexes.map(|other| other.tenant))?;
         }
         self.rules.insert(rule.id, Arc::new(rule));
         self.bump_view();

@@ -1,9 +1,11 @@
-//! Tenants: made, and what they hold and require changed.
+//! Creates tenants and changes their settings.
 
+use crate::audit::Recording;
 use crate::catalog::{Catalog, Decision, MAX_TENANTS, Refusal};
+use crate::gate::can_roll_out;
 use crate::ids::TenantId;
 use crate::registry::check_name;
-use crate::tenant::{Holds, Tenant, Terms};
+use crate::tenant::{Holds, SettingsPatch, Tenant, Terms};
 
 impl Catalog {
     pub(super) fn create_tenant(&mut self, name: String, terms: Terms) -> Result<Decision, Refusal> {
@@ -28,16 +30,37 @@ impl Catalog {
         Ok(Decision::Tenant { id, revision })
     }
 
-    pub(super) fn update_tenant(&mut self, tenant: TenantId, edition: u64, terms: Terms) -> Result<Decision, Refusal> {
-        self.check_terms(Some(tenant), &terms)?;
+    /// Applies a patch that needs this feature level.
+    pub(super) fn patch_tenant(&mut self, level: u32, patch: SettingsPatch) -> Result<Decision, Refusal> {
+        let SettingsPatch { tenant, edition, terms, audit, rollout, options } = patch;
+        self.check_level(level)?;
+        if let Some(terms) = &terms {
+            self.check_terms(Some(tenant), terms)?;
+        }
         let known = self.tenants.get(&tenant).ok_or(Refusal::UnknownTenant)?;
-        if known.terms == terms {
+        let mut changed = known.as_ref().clone();
+        changed.terms = terms.unwrap_or(changed.terms);
+        changed.audit = audit.unwrap_or(changed.audit);
+        changed.options = options.unwrap_or(changed.options);
+        for (id, stage) in rollout {
+            let registry = self.registries.get(&id).filter(|known| known.owner.is_none_or(|owner| owner == tenant));
+            match (registry.ok_or(Refusal::UnknownRegistry)?.kind, stage) {
+                (_, None) => changed.rollout.remove(&id),
+                (kind, Some(stage)) if can_roll_out(kind) => changed.rollout.insert(id, stage),
+                (_, Some(_)) => return Err(Refusal::AlwaysEnforced),
+            };
+        }
+        if changed == **known {
             return self.done();
         }
-        if known.edition != edition {
+        if edition.is_some_and(|edition| edition != known.edition) {
             return Err(Refusal::Edited);
         }
-        let changed = Tenant { terms, edition: edition + 1, ..known.as_ref().clone() };
+        let is_strict = |tenant: &Tenant| tenant.audit.recording == Recording::Strict;
+        if is_strict(&changed) && !is_strict(known) && self.audit.log.is_none() {
+            return Err(Refusal::NoLog);
+        }
+        changed.edition += 1;
         self.tenants.insert(changed);
         self.bump_view();
         self.done()

@@ -10,10 +10,10 @@ use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::suppression::Removal;
 
-use super::exemptions_many::is_superseded;
+use super::exemptions_many::{is_superseded, refuse_withdrawn};
 use super::opt_outs::{bar, begin_settled, refuse_ended};
 use super::suppressions::{Room, take_one};
-use super::{Done, Rules, Stop, repeated};
+use super::{Done, Rules, Stop};
 use crate::shard::draft::Draft;
 use crate::shard::keys::{self, ExemptionName};
 use crate::shard::limits::{self, MAX_ENTRIES};
@@ -39,24 +39,28 @@ impl Shard {
         let (request, tenant) = (exemption.id, exemption.tenant);
         let name = ExemptionName { number, tenant, id: request };
         let subject = Subject::of(Kind::Grant, &(number, tenant));
-        repeated(self.requests.lock().look(request, subject))?;
+        let (key, _) = self.recall(tenant, request, subject, rules)?;
         let loaded = self.loaded()?;
         match fate_of_exemption(&loaded, name)? {
             EntryState::Stands => return Ok(ShardReply::Granted { id: request }),
             EntryState::Removed => return Err(ShardRefusal::Ended.into()),
             EntryState::Unknown => {}
         }
-        if rules == Rules::Today && !force {
-            refuse_ended(&loaded, number, &exemption, &all_of(&loaded, (number, tenant))?)?;
+        if rules >= Rules::Level4 && !force {
+            let known = all_of(&loaded, (number, tenant))?;
+            refuse_ended(&loaded, number, &exemption, &known)?;
+            if rules >= Rules::Level5 {
+                refuse_withdrawn(&exemption, &known)?;
+            }
         }
         take_one(&mut loaded.exemptions(number, tenant).len(), MAX_ENTRIES)?;
         Room::default().take_standing(&loaded, number)?;
         let mut draft = self.draft(tx);
-        if rules == Rules::Today {
+        if rules >= Rules::Level4 {
             begin_settled(&mut draft)?;
         }
         draft.grant(name, exemption);
-        let answered = Answered { request, subject, outcome: Outcome::Granted };
+        let answered = Answered { request: key, subject, outcome: Outcome::Granted };
         self.remember(answered, draft.tx());
         self.commit(draft)?;
         Ok(answered.outcome.reply(request))
@@ -74,14 +78,15 @@ impl Shard {
         self.refuse_foreign(owned.0)?;
         limits::removal(removal)?;
         let subject = Subject::of(Kind::Revoke, &owned);
-        if let Some(outcome) = repeated(self.requests.lock().look(request, subject))? {
+        let (key, before) = self.recall(owned.1, request, subject, rules)?;
+        if let Some(outcome) = before {
             return Ok(outcome.reply(request));
         }
         let loaded = self.loaded()?;
         let mut draft = self.draft(tx);
         let outcome =
             Outcome::Revoked(end(&loaded, owned, &named.iter().copied().collect(), removal, rules, &mut draft)?);
-        self.remember(Answered { request, subject, outcome }, draft.tx());
+        self.remember(Answered { request: key, subject, outcome }, draft.tx());
         self.commit(draft)?;
         Ok(outcome.reply(request))
     }
@@ -98,9 +103,9 @@ pub(super) fn end(
     draft: &mut Draft<'_, '_>,
 ) -> Result<u64, Stop> {
     let known = all_of(loaded, owned)?;
-    let is_of_all = named.is_empty() && rules == Rules::Today;
+    let is_of_all = named.is_empty() && rules >= Rules::Level4;
     // A person means the file's word on the number, also where a file left it out, or it ran out, and came again since.
-    let by_hand = rules == Rules::Today && removal.request.is_some();
+    let by_hand = rules >= Rules::Level4 && removal.request.is_some();
     let mut superseded = BTreeSet::new();
     for (exemption, before) in &known {
         let Some(before) = before.as_ref().filter(|_| named.contains(&exemption.id)) else { continue };
@@ -120,7 +125,7 @@ pub(super) fn end(
             ended += 1;
         }
     }
-    if ended == 0 && rules == Rules::Today {
+    if ended == 0 && rules >= Rules::Level4 {
         bar(loaded, owned, &known, removal, draft)?;
     }
     Ok(ended)

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_consensus::Transition;
 use dnc_core::command::{MAX_BATCH, ShardRefusal, ShardReply};
-use dnc_core::exemption::Exemption;
+use dnc_core::exemption::{Exemption, Ground, SUPERSEDED};
 use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::suppression::Removal;
@@ -24,12 +24,22 @@ use crate::shard::limits::{self, MAX_ENTRIES};
 use crate::shard::loaded::Loaded;
 use crate::shard::records::{Kept, said_of_exemption, source_of};
 
-/// Why an exemption ended that a later one took the place of. It is stored, and replicas go by it: never change it.
-const SUPERSEDED: &str = "a later one of the same source took its place";
-
 /// Whether an exemption ended because a later one took its place.
 pub(super) fn is_superseded(removal: &Removal) -> bool {
     removal.request.is_none() && removal.reason == SUPERSEDED
+}
+
+/// Rejects an exemption that a file has withdrawn, unless it has a later date. Withdrawn consent stays so for every source.
+pub(super) fn refuse_withdrawn(new: &Exemption, known: &[Kept]) -> Result<(), ShardRefusal> {
+    let is_withdrawn = |(old, removal): &&Kept| {
+        removal
+            .as_ref()
+            .is_some_and(|end| end.request.is_none() && !is_superseded(end) && !old.has_expired(end.removed_ms))
+    };
+    let is_like =
+        |old: &&Exemption| old.ground == new.ground && (new.ground == Ground::Consent || old.source() == new.source());
+    let latest = known.iter().filter(is_withdrawn).map(|(old, _)| old).filter(is_like).map(|old| old.since).max();
+    latest.filter(|day| new.since <= *day).map_or(Ok(()), |day| Err(ShardRefusal::Withdrawn(day)))
 }
 
 /// The exemptions of the numbers of one command, as the command has changed them so far.
@@ -45,7 +55,12 @@ enum Place {
 }
 
 impl Shard {
-    pub(super) fn grant_many(&self, grants: Vec<(PhoneNumber, Exemption)>, tx: &mut Transition<'_>) -> Done {
+    pub(super) fn grant_many(
+        &self,
+        grants: Vec<(PhoneNumber, Exemption)>,
+        keeps_withdrawals: bool,
+        tx: &mut Transition<'_>,
+    ) -> Done {
         check_count(grants.len())?;
         for (number, exemption) in &grants {
             self.refuse_foreign(*number)?;
@@ -57,7 +72,7 @@ impl Shard {
         begin_settled(&mut draft)?;
         let mut outcomes = Vec::with_capacity(grants.len());
         for (number, exemption) in grants {
-            outcomes.push(match known.grant(number, exemption, &loaded, &mut room, &mut draft) {
+            outcomes.push(match known.grant(number, exemption, keeps_withdrawals, &loaded, &mut room, &mut draft) {
                 Ok(id) => Ok(id),
                 Err(Stop::Refused(why)) => Err(why),
                 Err(broken) => return Err(broken),
@@ -87,7 +102,7 @@ impl Shard {
         let mut draft = self.draft(tx);
         let mut removed = 0;
         for (number, ids) in named {
-            removed += end(&loaded, (number, tenant), &ids, removal, Rules::Today, &mut draft)?;
+            removed += end(&loaded, (number, tenant), &ids, removal, Rules::Level4, &mut draft)?;
         }
         self.commit(draft)?;
         Ok(ShardReply::Revoked { removed })
@@ -109,6 +124,7 @@ impl Known {
         &mut self,
         number: PhoneNumber,
         exemption: Exemption,
+        keeps_withdrawals: bool,
         loaded: &Loaded,
         room: &mut Room,
         draft: &mut Draft<'_, '_>,
@@ -123,6 +139,9 @@ impl Known {
             Place::Free(superseded) => superseded,
         };
         refuse_ended(loaded, number, &exemption, known)?;
+        if keeps_withdrawals {
+            refuse_withdrawn(&exemption, known)?;
+        }
         if superseded.is_empty() {
             if known.iter().filter(|(_, removal)| removal.is_none()).count() >= MAX_ENTRIES {
                 let limit = u32::try_from(MAX_ENTRIES).expect("a small constant");

@@ -21,13 +21,14 @@ use std::sync::atomic::Ordering;
 
 use dnc_consensus::{MachineError, Transition};
 use dnc_core::command::{MAX_RUN_BYTES, ShardCommand, ShardRefusal, ShardReply};
+use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
 use dnc_meta_client::heavily;
 use dnc_planted::Bug;
 
 pub(super) use self::opt_outs::unsettled;
 use super::draft::Draft;
-use super::requests::{Answered, Outcome};
+use super::requests::{Answered, Outcome, Seen, Subject};
 use super::{Shard, ShardError, keys, records};
 use crate::background::in_background;
 
@@ -39,12 +40,14 @@ type Done = Result<ShardReply, Stop>;
 
 /// By whose rules a command is carried out: those of the release that wrote it. A replica that does so after an upgrade
 /// comes to the state of those that did it before.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rules {
     /// Release 0.1: opt-outs end no exemptions.
-    First,
-    /// Today's.
-    Today,
+    Level0,
+    /// Release 0.2: request ids are shared by all tenants.
+    Level4,
+    /// See [`ShardCommand::Level5`].
+    Level5,
 }
 
 /// Why a command was not carried out.
@@ -63,6 +66,7 @@ impl Shard {
         rules: Rules,
         tx: &mut Transition<'_>,
     ) -> Result<ShardReply, MachineError> {
+        let rules = if matches!(command, ShardCommand::Level5(_)) { Rules::Level5 } else { rules };
         let (by, command) = command.bare();
         self.feeds_may_grow.fetch_or(by.is_some() || matches!(command, ShardCommand::Publish(_)), Ordering::Relaxed);
         *self.attribution.lock() = by;
@@ -80,16 +84,19 @@ impl Shard {
                 in_background(|| self.suppress_many(request, additions, rules, tx))
             }
             ShardCommand::Release { request, number, registry, tenant, entries, removal } => {
-                self.release(request, (number, registry, tenant), &entries, removal, tx)
+                self.release(request, (number, registry, tenant), &entries, removal, rules, tx)
             }
             ShardCommand::Verify { request, number, registry, tenant, verified_ms } => {
-                self.verify(request, (number, registry, tenant), verified_ms, tx)
+                self.verify(request, (number, registry, tenant), verified_ms, rules, tx)
             }
             ShardCommand::Grant { number, exemption, force } => self.grant(number, exemption, force, rules, tx),
             ShardCommand::Revoke { request, number, tenant, exemptions, removal } => {
                 self.revoke(request, (number, tenant), &exemptions, &removal, rules, tx)
             }
-            ShardCommand::GrantMany { grants } => in_background(|| self.grant_many(grants, tx)),
+            ShardCommand::GrantMany { grants, restore_withdrawn } => {
+                let keeps_withdrawals = rules >= Rules::Level5 && !restore_withdrawn;
+                in_background(|| self.grant_many(grants, keeps_withdrawals, tx))
+            }
             ShardCommand::RevokeMany { tenant, exemptions, removal } => {
                 in_background(|| self.revoke_many(tenant, &exemptions, &removal, tx))
             }
@@ -113,7 +120,7 @@ impl Shard {
             ShardCommand::Unclaim { request } => self.unclaim(request, tx),
             ShardCommand::Restore { records } => heavily(|| self.restore(records, rules, tx)),
             ShardCommand::Erase { number, tenant, dry_run } => self.erase(number, tenant, dry_run, tx),
-            ShardCommand::Attributed { .. } => unreachable!("the command is bare"),
+            ShardCommand::Attributed { .. } | ShardCommand::Level5(_) => unreachable!("the command is bare"),
             ShardCommand::Record { batch, room } => routers::record(batch, room, tx),
             ShardCommand::Trim { through } => routers::trim(through, tx),
             ShardCommand::SetCell(name, cell) => routers::set_cell(name, &cell, tx),
@@ -138,6 +145,24 @@ impl Shard {
         Ok(())
     }
 
+    /// The id under which a tenant's request is remembered, and its outcome if it was applied before.
+    fn recall(
+        &self,
+        tenant: TenantId,
+        request: RequestId,
+        subject: Subject,
+        rules: Rules,
+    ) -> Result<(RequestId, Option<Outcome>), ShardRefusal> {
+        let requests = self.requests.lock();
+        let shared = requests.look(request, subject);
+        // The first attempt may have been made before level 5. A subject includes its tenant, so a match is the tenant's own.
+        if rules < Rules::Level5 || matches!(shared, Seen::Before(_)) {
+            return Ok((request, repeated(shared)?));
+        }
+        let own = request.within(&tenant.0.to_be_bytes());
+        Ok((own, repeated(requests.look(own, subject))?))
+    }
+
     /// Remembers a request, in the same write as what it changes.
     fn remember(&self, answered: Answered, tx: &mut Transition<'_>) {
         let index = tx.at().index;
@@ -158,12 +183,12 @@ fn barrier(revision: u64, tx: &mut Transition<'_>) -> Done {
 }
 
 /// Refuses a request whose id named another one; what came of it, if it was applied before.
-fn repeated(seen: super::requests::Seen) -> Result<Option<Outcome>, ShardRefusal> {
+fn repeated(seen: Seen) -> Result<Option<Outcome>, ShardRefusal> {
     match seen {
         _ if dnc_planted::is(Bug::ForgetRequests) => Ok(None),
-        super::requests::Seen::New => Ok(None),
-        super::requests::Seen::Before(outcome) => Ok(Some(outcome)),
-        super::requests::Seen::Other => Err(ShardRefusal::RequestReused),
+        Seen::New => Ok(None),
+        Seen::Before(outcome) => Ok(Some(outcome)),
+        Seen::Other => Err(ShardRefusal::RequestReused),
     }
 }
 

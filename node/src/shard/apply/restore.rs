@@ -22,7 +22,7 @@ use crate::shard::{Shard, ShardError, limits};
 impl Shard {
     pub(super) fn restore(&self, records: Vec<Record>, rules: Rules, tx: &mut Transition<'_>) -> Done {
         self.accept_records(&records)?;
-        let mut draft = self.draft(tx).bundling(rules == Rules::Today);
+        let mut draft = self.draft(tx).bundling(rules >= Rules::Level4);
         if records.iter().any(|record| !matches!(record, Record::Counts { .. })) {
             // They come in any order, and may be of a release that left exemptions standing behind an opt-out.
             draft.tx().delete(&[keys::SETTLED]);

@@ -9,7 +9,7 @@ use dnc_core::number::PhoneNumber;
 use dnc_core::suppression::{Removal, Suppression};
 
 use super::opt_outs::{Ending, ended_by};
-use super::{Done, Rules, Stop, repeated};
+use super::{Done, Rules, Stop};
 use crate::shard::keys::EntryName;
 use crate::shard::limits::{self, MAX_ENTRIES, MAX_STANDING};
 use crate::shard::loaded::Loaded;
@@ -25,7 +25,7 @@ impl Shard {
         let request = addition.suppression.id;
         let name = self.accept(&addition)?;
         let subject = Subject::of(Kind::Suppress, &(name.number, name.registry, name.tenant));
-        repeated(self.requests.lock().look(request, subject))?;
+        let (key, _) = self.recall(name.tenant, request, subject, rules)?;
         let loaded = self.loaded()?;
         match fate_of(&loaded, name)? {
             EntryState::Stands => {
@@ -37,7 +37,7 @@ impl Shard {
             EntryState::Unknown => {}
         }
         Room::default().take(&loaded, name)?;
-        let answered = Answered { request, subject, outcome: Outcome::Suppressed };
+        let answered = Answered { request: key, subject, outcome: Outcome::Suppressed };
         let ended = self.list(vec![(name, addition.suppression)], answered, rules, tx)?;
         Ok(ShardReply::Suppressed { id: request, exemptions_ended: ended.iter().map(|(_, ended)| ended).sum() })
     }
@@ -60,7 +60,7 @@ impl Shard {
         }
         let about: Vec<_> = names.iter().map(|name| (name.number, name.registry, name.tenant, name.id)).collect();
         let subject = Subject::of(Kind::SuppressMany, &about);
-        let before = repeated(self.requests.lock().look(request, subject))?;
+        let (key, before) = self.recall(names[0].tenant, request, subject, rules)?;
         let loaded = self.loaded()?;
         let fates = fates_of(&loaded, &names)?;
         let mut new = Vec::new();
@@ -70,7 +70,7 @@ impl Shard {
         for ((name, fate), addition) in names.iter().copied().zip(fates).zip(additions) {
             let own = Subject::of(Kind::Suppress, &(name.number, name.registry, name.tenant));
             if name.id != request {
-                repeated(self.requests.lock().look(name.id, own))?;
+                self.recall(name.tenant, name.id, own, rules)?;
             }
             match fate {
                 EntryState::Stands => ended_before.push((name.id, ended_by(&loaded, name)?)),
@@ -89,7 +89,7 @@ impl Shard {
             return Ok(ShardReply::SuppressedMany { added, exemptions_ended: ended_before });
         }
         let added = new.len() as u64;
-        let answered = Answered { request, subject, outcome: Outcome::SuppressedMany(added) };
+        let answered = Answered { request: key, subject, outcome: Outcome::SuppressedMany(added) };
         let mut exemptions_ended = self.list(new, answered, rules, tx)?;
         exemptions_ended.append(&mut ended_before);
         exemptions_ended.sort_by_cached_key(|(id, _)| names.iter().position(|name| name.id == *id));
@@ -102,12 +102,14 @@ impl Shard {
         owned: Owned,
         named: &[RequestId],
         removal: Removal,
+        rules: Rules,
         tx: &mut Transition<'_>,
     ) -> Done {
         self.refuse_foreign(owned.0)?;
         limits::removal(&removal)?;
         let subject = Subject::of(Kind::Release, &owned);
-        if let Some(outcome) = repeated(self.requests.lock().look(request, subject))? {
+        let (key, before) = self.recall(owned.2, request, subject, rules)?;
+        if let Some(outcome) = before {
             return Ok(outcome.reply(request));
         }
         let named: BTreeSet<RequestId> = named.iter().copied().collect();
@@ -118,15 +120,23 @@ impl Shard {
         for (name, suppression) in standing {
             draft.remove(name, suppression, removal.clone())?;
         }
-        self.remember(Answered { request, subject, outcome }, draft.tx());
+        self.remember(Answered { request: key, subject, outcome }, draft.tx());
         self.commit(draft)?;
         Ok(outcome.reply(request))
     }
 
-    pub(super) fn verify(&self, request: RequestId, owned: Owned, verified_ms: u64, tx: &mut Transition<'_>) -> Done {
+    pub(super) fn verify(
+        &self,
+        request: RequestId,
+        owned: Owned,
+        verified_ms: u64,
+        rules: Rules,
+        tx: &mut Transition<'_>,
+    ) -> Done {
         self.refuse_foreign(owned.0)?;
         let subject = Subject::of(Kind::Verify, &owned);
-        if let Some(outcome) = repeated(self.requests.lock().look(request, subject))? {
+        let (key, before) = self.recall(owned.2, request, subject, rules)?;
+        if let Some(outcome) = before {
             return Ok(outcome.reply(request));
         }
         let standing = standing(&*self.loaded()?, owned)?;
@@ -137,7 +147,7 @@ impl Shard {
                 draft.verify(name, suppression, verified_ms)?;
             }
         }
-        self.remember(Answered { request, subject, outcome }, draft.tx());
+        self.remember(Answered { request: key, subject, outcome }, draft.tx());
         self.commit(draft)?;
         Ok(outcome.reply(request))
     }
@@ -160,10 +170,10 @@ impl Shard {
         tx: &mut Transition<'_>,
     ) -> Result<Vec<(RequestId, u64)>, Stop> {
         let loaded = self.loaded()?;
-        let mut draft = self.draft(tx).bundling(rules == Rules::Today);
+        let mut draft = self.draft(tx).bundling(rules >= Rules::Level4);
         let mut ending = Ending::default();
         for (name, suppression) in new {
-            if rules == Rules::Today {
+            if rules >= Rules::Level4 {
                 ending.end(&loaded, name, &suppression, &mut draft)?;
             }
             draft.list(name, suppression);

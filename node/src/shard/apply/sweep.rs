@@ -17,7 +17,7 @@ const EXPIRED: &str = "expired";
 impl Shard {
     pub(super) fn sweep(&self, now_ms: u64, limit: u32, rules: Rules, tx: &mut Transition<'_>) -> Done {
         let limit = limit.clamp(1, MAX_SWEEP) as usize;
-        if rules == Rules::Today
+        if rules >= Rules::Level4
             && let Some(ended) = self.settle(limit, tx)?
         {
             return Ok(ShardReply::Swept { ended, more: true });

@@ -119,6 +119,7 @@ mod tests {
                 numbers: 5,
                 by_area: BTreeMap::from([(area, 5)]),
                 checksum: u64::MAX,
+                additions: Default::default(),
                 unconfirmed: BTreeSet::new(),
                 report: LoadReport::default(),
             };

@@ -14,6 +14,14 @@ use dnc_remote::SourceError;
 /// Why a backup was not made, verified or restored.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
+    /// The location needs an admin's key.
+    #[error("only an admin key may use a backup location that is not under the router's backup.place or sync.places")]
+    UnconfiguredLocation,
+    /// The backup has settings that the cluster's feature level does not support.
+    #[error(
+        "the backup needs feature level {0}; upgrade all members, run `dnc cluster upgrade --finish`, and restore again"
+    )]
+    NeedsLevel(u32),
     /// A field is wrong.
     #[error(transparent)]
     Invalid(#[from] Invalid),
@@ -130,6 +138,8 @@ impl Error {
 impl Failure for Error {
     fn kind(&self) -> Kind {
         match self {
+            Error::UnconfiguredLocation => Kind::Forbidden,
+            Error::NeedsLevel(_) => Kind::Precondition,
             Error::Invalid(_) | Error::Place(_) => Kind::Invalid,
             Error::Unknown(_) => Kind::NotFound,
             Error::Incomplete(_)

@@ -26,7 +26,9 @@ use std::time::Duration;
 
 use dnc_clock as clock;
 use dnc_cluster::SharedCluster;
+use dnc_core::access::{Principal, Role};
 use dnc_proto::v1;
+use dnc_remote::Location;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
@@ -62,6 +64,17 @@ impl Backups {
         stop: CancellationToken,
     ) -> Self {
         Self { cluster, lists, schedule, slot: Arc::new(Semaphore::new(1)), stop }
+    }
+
+    /// Fails unless the client may use a location. A backup has every tenant's opt-outs, so only an admin may choose freely.
+    pub fn authorize(&self, by: &Principal, place: &str) -> Result<(), Error> {
+        let is_configured = |location: Location| {
+            location.is_below(std::slice::from_ref(&self.schedule.place)) || location.is_below(&self.lists.sync.places)
+        };
+        // A malformed location gets its own error later.
+        let is_allowed =
+            by.roles().any(|role| role == Role::Admin) || Location::parse(place).map_or(true, is_configured);
+        if is_allowed { Ok(()) } else { Err(Error::UnconfiguredLocation) }
     }
 
     /// Makes a backup.

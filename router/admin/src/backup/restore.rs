@@ -16,6 +16,7 @@ use dnc_core::ids::{RequestId, ShardId};
 use dnc_core::query::{ShardAnswer, ShardQuery};
 use dnc_core::record::Table;
 use dnc_core::registry::Registry;
+use dnc_core::release::{LEVEL, TENANT_ISOLATION};
 use dnc_lists::import::ImportOptions;
 use dnc_lists::import::ready::{self, Expected};
 use dnc_meta_client::CatalogSnapshot;
@@ -49,8 +50,13 @@ pub async fn run(
     store.check_key(&manifest)?;
     verify::run(store, &manifest, progress).await?;
     let mut kept = catalog(store, &manifest).await?;
-    if manifest.level == 0 {
-        kept.registries.iter_mut().for_each(|registry| _ = registry.tell_state_apart());
+    for level in manifest.level + 1..=LEVEL {
+        kept.registries.iter_mut().for_each(|registry| _ = registry.correct_defaults(level));
+    }
+    // Older members would drop the settings of this level. A new cluster reaches its level a moment after its founding.
+    if manifest.level >= TENANT_ISOLATION {
+        let reached = cluster.wait_for(ASK, |catalog| catalog.level >= TENANT_ISOLATION).await;
+        reached.map_err(|_| Error::NeedsLevel(TENANT_ISOLATION))?;
     }
     if !begin(cluster, backup).await? {
         // It was restored before, and whoever asked for it may not have heard of it.

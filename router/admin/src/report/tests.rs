@@ -51,6 +51,7 @@ fn load(fake: &Fake, registry: RegistryId, list_date: Date, numbers: u64) {
         numbers,
         by_area: BTreeMap::new(),
         checksum: 0,
+        additions: Default::default(),
         unconfirmed: BTreeSet::new(),
         report: LoadReport::default(),
     };

@@ -4,6 +4,7 @@ mod parquet;
 
 use std::str::FromStr;
 
+use dnc_cluster::shares::Account;
 use dnc_core::failure::Invalid;
 use dnc_files::spreadsheet::harmless;
 use dnc_proto::v1;
@@ -104,9 +105,7 @@ impl Audit {
         format: Format,
     ) -> Result<impl Stream<Item = Result<Vec<u8>, Error>> + use<>, Error> {
         let (filter, folder) = (Filter::read(&given)?, self.folder(reader, given.cluster)?);
-        if self.slots.available_permits() == 0 {
-            return Err(Error::Busy);
-        }
+        let slot = self.slot(Account::Tenant(reader.tenant))?;
         let (log, behind) = self.read(&folder, "export", Instant::now() + CATCH_UP).await?;
         // A file cannot say that it lacks something. Records that wait are of today, unless something is badly wrong.
         if behind && *filter.times.end() >= crate::words::midnight(dnc_clock::today()) {
@@ -115,7 +114,7 @@ impl Audit {
         let walk = self.walk(&log, filter.scope(&folder)).await?;
         let ((pieces, mut taken), audit) = (mpsc::channel(2), self.clone());
         tokio::spawn(async move {
-            if let Err(why) = audit.bounded(LONG, write(walk, filter, format, &pieces)).await {
+            if let Err(why) = audit.bounded(slot, LONG, write(walk, filter, format, &pieces)).await {
                 let _ = pieces.send(Err(why)).await;
             }
         });

@@ -10,6 +10,7 @@ mod tally;
 use std::time::Duration;
 
 use dnc_clock::today;
+use dnc_cluster::shares::Account;
 use dnc_core::failure::Invalid;
 use dnc_core::ids::TenantId;
 use dnc_proof::entry::{CLUSTER, Kind, Shelf};
@@ -45,7 +46,8 @@ impl Audit {
         limit: Duration,
     ) -> Option<v1::AuditReport> {
         self.archiver.as_ref()?;
-        let made = self.bounded(limit, self.try_report(tenant, counted, limit)).await;
+        let work = self.try_report(tenant, counted, limit);
+        let made = async { self.bounded(self.slot(Account::Tenant(tenant))?, limit, work).await }.await;
         Some(made.unwrap_or_else(|why| {
             let more = if matches!(why, Error::TooSlow(_)) { ": give it more with `audit_time_s`" } else { "" };
             v1::AuditReport { note: format!("the records were not read: {why}{more}"), ..v1::AuditReport::default() }

@@ -1,6 +1,9 @@
 //! Erasure, expiry and holds.
 
 use dnc_clock::today;
+use dnc_core::audit::Policy;
+use dnc_core::catalog::Change;
+use dnc_core::tenant::SettingsPatch;
 
 use super::*;
 
@@ -8,12 +11,12 @@ fn erasure(phone_number: &str, dry_run: bool) -> v1::EraseAuditRequest {
     v1::EraseAuditRequest { phone_number: phone_number.into(), dry_run, ..v1::EraseAuditRequest::default() }
 }
 
-async fn set(desk: &Desk, asked: v1::SetAuditPolicyRequest) -> Result<v1::AuditPolicy, Error> {
-    desk.audit.set_policy(DEFAULT_TENANT_ID, asked).await
-}
-
-fn hold(reason: &str) -> v1::SetAuditPolicyRequest {
-    v1::SetAuditPolicyRequest { hold: Some(reason.into()), ..v1::SetAuditPolicyRequest::default() }
+/// Keeps checks for 10 days.
+fn set_hold(desk: &Desk, hold: Option<&str>) {
+    let policy = Policy { keep_checks: 10, hold: hold.map(Into::into), ..Policy::default() };
+    desk.fake.change(Change::PatchTenant(
+        SettingsPatch { audit: Some(policy), ..SettingsPatch::new(DEFAULT_TENANT_ID, None) }.into(),
+    ));
 }
 
 #[tokio::test]
@@ -59,15 +62,13 @@ async fn records_expire_by_kind_after_their_days_and_not_under_a_hold() {
     for days in [11, 10] {
         check_at(&desk.audit, DEFAULT_TENANT_ID, now_ms() - days * DAY_MS, &[ANN], clear("federal")).await;
     }
-    let shorter = v1::SetAuditPolicyRequest { keep_checks_days: 10, ..hold("a lawsuit") };
-    assert!(matches!(set(&desk, shorter.clone()).await, Err(Error::Shortens)));
-    set(&desk, v1::SetAuditPolicyRequest { shorten: true, ..shorter }).await.expect("set");
+    set_hold(&desk, Some("a lawsuit"));
     let (archiver, before) = (desk.audit.archiver().expect("it has one"), desk.history(ANN).await);
     archiver.expire(today()).await.expect("looked");
     assert_eq!(desk.history(ANN).await.len(), 2);
     assert!(matches!(desk.audit.erase(DEFAULT_TENANT_ID, erasure(ANN, false)).await, Err(Error::Held)));
 
-    assert_eq!(set(&desk, hold("")).await.expect("lifted").keep_checks_days, 10);
+    set_hold(&desk, None);
     archiver.expire(today()).await.expect("expired");
     assert_eq!(desk.history(ANN).await, before[1..]);
     assert!(matches!(desk.prove(&before[0].id).await, Err(Error::NoRecord)));

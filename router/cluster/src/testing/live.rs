@@ -133,7 +133,7 @@ impl Live {
                 }
                 ShardReply::Revoked { removed }
             }
-            ShardCommand::GrantMany { grants } => ShardReply::GrantedMany(
+            ShardCommand::GrantMany { grants, .. } => ShardReply::GrantedMany(
                 grants.iter().map(|(number, exemption)| self.grant(*number, exemption)).collect(),
             ),
             ShardCommand::RevokeMany { tenant, exemptions, removal } => {
@@ -238,6 +238,10 @@ impl Live {
             ShardQuery::Exemptions { tenant, number } => {
                 let found = self.exemptions.get(number).into_iter().flatten();
                 Some(ShardAnswer::Exemptions(found.filter(|(e, _)| e.tenant == *tenant).cloned().collect()))
+            }
+            ShardQuery::ExemptTenants(number) => {
+                let live = self.exemptions.get(number).into_iter().flatten().filter(|(_, ended)| ended.is_none());
+                Some(ShardAnswer::Tenants(live.map(|(exemption, _)| exemption.tenant).collect()))
             }
             ShardQuery::SearchExemptions(search) => Some(self.search_exemptions(shard, search)),
             _ => None,

@@ -1,6 +1,7 @@
 //! STOP messages become opt-outs. A START removes none: it is no consent to be called.
 
 use dnc_clock::now_ms;
+use dnc_cluster::shares::Account;
 use dnc_cluster::{actor, can_answer};
 use dnc_core::command::ShardRefusal;
 use dnc_core::ids::{RequestId, TenantId};
@@ -32,6 +33,7 @@ impl Webhooks {
             if !request.is_signed(from, &self.secrets.open(Of(webhook.id), &webhook.secret)?, now_ms() / 1_000) {
                 return Err(Error::NotSigned);
             }
+            let _slot = self.inbound.take(Account::Tenant(tenant), 1, &known.catalog).map_err(|_| Error::Busy)?;
             // One that fails keeps no other from being entered.
             let mut outcome = Ok(from.provider);
             for text in request.texts(from.provider)? {

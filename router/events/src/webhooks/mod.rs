@@ -17,6 +17,7 @@ mod tests;
 use std::sync::Arc;
 
 use dnc_cluster::SharedCluster;
+use dnc_cluster::shares::Shares;
 use dnc_core::ids::RequestId;
 use dnc_core::webhook::EventFilter;
 use dnc_keyring::secrets::{Owner, Secrets};
@@ -27,6 +28,9 @@ pub use self::providers::Request;
 use self::target::Targets;
 use crate::Events;
 
+/// Signed inbound requests in progress. They have a budget of their own, so that no other traffic can crowd out a STOP.
+const MAX_INBOUND: usize = 4_096;
+
 /// The webhooks of a cluster, as one router has them. Clones share them.
 #[derive(Clone)]
 pub struct Webhooks {
@@ -35,6 +39,7 @@ pub struct Webhooks {
     suppressions: Suppressions,
     secrets: Secrets,
     targets: Arc<Targets>,
+    inbound: Arc<Shares>,
 }
 
 /// The webhook of this id, as the owner of a secret.
@@ -47,7 +52,8 @@ impl Webhooks {
     /// Sends these events, and adds opt-outs there. Without secrets it does neither.
     pub fn new(events: Events, suppressions: Suppressions) -> Webhooks {
         let targets = Arc::new(Targets::new(&events.options.private_targets));
-        Webhooks { cluster: events.hub.cluster.clone(), events, suppressions, secrets: Secrets::default(), targets }
+        let (cluster, inbound) = (events.hub.cluster.clone(), Shares::new(MAX_INBOUND));
+        Webhooks { cluster, events, suppressions, secrets: Secrets::default(), targets, inbound }
     }
 
     /// The same with what seals and opens their secrets.

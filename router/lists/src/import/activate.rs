@@ -38,6 +38,32 @@ pub struct Activated {
     pub numbers: u64,
     /// The catalog revision from which on it does.
     pub revision: u64,
+    /// What the change of version unlisted.
+    pub notes: Vec<String>,
+}
+
+/// Notes about the numbers that the active version lists and another one does not.
+fn unlisted(registry: &Registry, target: VersionId, content: &Content) -> Vec<String> {
+    let Some((active, current)) =
+        registry.active_version().filter(|_| registry.active != Some(target)).map(|(_, it)| (registry.active, it))
+    else {
+        return Vec::new();
+    };
+    let parent = |id: VersionId| registry.versions.get(&id).and_then(|version| version.parent());
+    let since_target = std::iter::successors(active, |id| parent(*id)).take_while(|id| *id != target);
+    let added: Option<Vec<u64>> =
+        since_target.map(|id| Some(registry.versions.get(&id)?.content()?.report.added)).collect();
+    let count = match added {
+        _ if parent(target) == active => content.report.dropped.to_string(),
+        _ if active.and_then(parent) == Some(target) => current.report.added.to_string(),
+        Some(added) => format!("up to {}", added.iter().sum::<u64>().min(current.numbers)),
+        None => format!("up to {}", current.numbers),
+    };
+    let lost = current.additions.keys().filter(|number| !content.additions.contains_key(number)).count();
+    let lost = (lost > 0).then(|| {
+        format!("WARNING: {lost} numbers that were added with --add are not kept in this version; add them again")
+    });
+    [format!("{count} numbers are no longer listed by {}", registry.name)].into_iter().chain(lost).collect()
 }
 
 // === impl Imports ===
@@ -103,6 +129,7 @@ impl Imports {
             before: registry.active,
             numbers: content.numbers,
             revision,
+            notes: unlisted(registry, version, content),
         };
         if registry.active == Some(version) {
             // Whoever asked before may not have been told that everybody knows.

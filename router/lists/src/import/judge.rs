@@ -164,6 +164,7 @@ mod tests {
             numbers: by_area.values().sum(),
             by_area,
             checksum: 0,
+            additions: Default::default(),
             unconfirmed: BTreeSet::new(),
             report: LoadReport::default(),
         }

@@ -5,8 +5,11 @@ use std::time::Duration;
 
 use dnc_clock as clock;
 use dnc_core::area::Area;
+use dnc_core::ids::VersionId;
 use dnc_core::place;
-use dnc_core::registry::{Content, Coverage, LoadReport, Objection, Registry};
+use dnc_core::registry::{Additions, Content, Coverage, LoadReport, Objection, Registry, RegistryKind};
+use dnc_core::release::TENANT_ISOLATION;
+use dnc_files::Settled;
 use dnc_planted::Bug;
 use dnc_proto::v1;
 use futures::FutureExt;
@@ -17,14 +20,14 @@ use super::delta::VersionDelta;
 use super::error::Error;
 use super::judge::LoadFacts;
 use super::plan::Plan;
-use super::read::Lists;
+use super::read::{Entries, Lists};
 use super::ready::{self, Expected};
 use super::request::LoadRequest;
-use super::scope::Scope;
+use super::scope::{self, Scope};
 use super::stage::{Stage, Staged, Sum};
 use super::timeline::Timeline;
 use super::version::StagingVersion;
-use super::{Imports, Progress, amend, areas, read, report, version};
+use super::{Imports, Progress, additions, amend, areas, read, report, version};
 use crate::registries::gaps;
 use crate::spool::Received;
 
@@ -42,6 +45,8 @@ pub struct Load<'a> {
     pub load: u128,
     /// When it began.
     pub started: Instant,
+    /// Whether a sync fetched the files.
+    pub is_sync: bool,
 }
 
 /// What a load's files say, and for what they speak.
@@ -51,6 +56,12 @@ struct Read {
     timeline: Timeline,
     /// Whether they are added to what is there.
     add: bool,
+    /// The deletions, if the files name additions to remove.
+    removals: Option<Settled>,
+    /// Whether the files are additions by hand, as opposed to the vendor's.
+    is_by_hand: bool,
+    /// The additions that the new version keeps, before a change list is applied.
+    additions: Additions,
     notes: Vec<String>,
 }
 
@@ -71,13 +82,14 @@ struct Outcome {
 impl Imports {
     /// Loads files that are here.
     pub(super) async fn load(&self, load: Load<'_>) -> Result<v1::ImportResult, Error> {
-        let Load { asked, registry, files, progress, load, started } = load;
+        let Load { asked, registry, files, progress, load, started, is_sync } = load;
         let deadline = started + self.limit();
         let read = self.read(&asked, &registry, files, progress).boxed();
-        let read = self.unless_stopped(progress, deadline, read).await?;
+        let mut read = self.unless_stopped(progress, deadline, read).await?;
         if asked.dry_run {
             let before = registry.active_version().map(|(_, content)| content);
-            let making = read.making(before);
+            self.settle_additions(&mut read, &asked, &registry, registry.active.zip(before), is_sync).await?;
+            let (making, additions) = read.making(before);
             let Outcome { content, changes, objections, silent } =
                 read.outcome(&registry, &making, before, None, asked.force)?;
             let passed_over = making.passed_over();
@@ -91,12 +103,18 @@ impl Imports {
             );
             let mut notes = read.notes(passed_over, &silent, &content.unconfirmed);
             notes.extend(gaps::unconfirmed(&registry.name, &content.unconfirmed));
-            return Ok(v1::ImportResult { notes, passed_over, duration_ms: millis(started), ..result });
+            let kept_additions = additions.len() as u64;
+            return Ok(v1::ImportResult { notes, passed_over, kept_additions, duration_ms: millis(started), ..result });
         }
         let loading = StagingVersion::begin(&self.cluster, &registry, load, &self.options.import).await?;
         let before = loading.parent.as_ref();
         let deadline = deadline.min(Instant::now() + Duration::from_secs(self.options.import.stage_s));
-        let making = read.making(before);
+        let parent = loading.ancestry.first().copied().zip(before);
+        if let Err(why) = self.settle_additions(&mut read, &asked, &registry, parent, is_sync).await {
+            loading.give_up(&self.cluster).await;
+            return Err(why);
+        }
+        let (making, additions) = read.making(before);
         let staged = self.stage(&loading, &read, &making, progress).boxed();
         let staged = self.unless_stopped(progress, deadline, staged).await;
         let made = staged.and_then(|staged| {
@@ -113,7 +131,8 @@ impl Imports {
         };
         // From here on a caller that leaves changes nothing: the last step is short, and is finished.
         progress.phase(v1::ImportPhase::Activating, 1);
-        content.checksum = staged.checksum;
+        let kept_additions = additions.len() as u64;
+        (content.checksum, content.additions) = (staged.checksum, additions.into());
         content.report = LoadReport {
             forced: asked.force && !objections.is_empty(),
             objections: Some(objections.clone()),
@@ -134,7 +153,7 @@ impl Imports {
         if let Some(now) = known.catalog.registries.get(&registry.id) {
             notes.extend(gaps::notes(now, &gaps::uncovered(&known.catalog, now), clock::now().today));
         }
-        Ok(v1::ImportResult { notes, passed_over, revision, duration_ms: millis(started), ..result })
+        Ok(v1::ImportResult { notes, passed_over, kept_additions, revision, duration_ms: millis(started), ..result })
     }
 
     /// Reads the files and settles what they cover: everything that needs no version yet.
@@ -157,16 +176,77 @@ impl Imports {
                 registry.kind
             )));
         }
-        let lists = read::read(files, how, progress).await?;
+        if asked.remove && (registry.kind != RegistryKind::Litigation || registry.active.is_none()) {
+            return Err(Error::DoesNotFit(
+                "only numbers that were added to a litigation registry with --add can be removed".into(),
+            ));
+        }
+        let (lists, add) = (read::read(files, how, progress).await?, asked.add || asked.remove);
         let mut notes = Vec::new();
         let mut scope = Scope::settle(registry.kind, &asked.declaration, &lists, &mut notes)?;
         let before = registry.active_version().map(|(_, content)| &content.coverage);
-        if asked.add && matches!(before, Some(Coverage::Everywhere(_))) {
+        if registry.kind.is_official() && !asked.confirm_unchanged {
+            notes.extend(scope.keep_dates_of_known_files(registry, &lists));
+        }
+        if add {
+            // The notes about what a full list covers do not apply.
+            notes.retain(|note| note != scope::COVERS_EVERYTHING);
+        }
+        if add && matches!(before, Some(Coverage::Everywhere(_))) {
             scope = scope.widened();
         }
-        scope.fits(lists.kind(), asked.add, before)?;
+        scope.fits(lists.kind(), add, before)?;
         let timeline = Timeline::of(&scope, &lists).dated(asked.declaration.list_date.is_some());
-        Ok(Read { lists, scope, timeline, add: asked.add, notes })
+        let timeline = if asked.remove { Timeline::default() } else { timeline };
+        Ok(Read { lists, scope, timeline, add, removals: None, is_by_hand: false, additions: Additions::new(), notes })
+    }
+
+    /// Carries the parent version's additions into the load, and applies the load to them.
+    async fn settle_additions(
+        &self,
+        read: &mut Read,
+        asked: &LoadRequest,
+        registry: &Registry,
+        parent: Option<(VersionId, &Content)>,
+        is_sync: bool,
+    ) -> Result<(), Error> {
+        read.additions = parent.map(|(_, content)| (*content.additions).clone()).unwrap_or_default();
+        let Entries::Full(blocks) = &mut read.lists.entries else {
+            return if asked.remove {
+                Err(Error::DoesNotFit("--remove takes a list of numbers, not a change list".into()))
+            } else {
+                Ok(())
+            };
+        };
+        if asked.remove {
+            let (removals, note) = additions::remove(&mut read.additions, blocks);
+            read.removals = Some(removals);
+            read.notes.extend(note);
+        } else if !asked.add {
+            additions::keep_in_list(&mut read.additions, &read.scope, blocks);
+        } else if registry.kind == RegistryKind::Litigation && !is_sync {
+            read.is_by_hand = true;
+            let new = additions::numbers(blocks).filter(|number| !read.additions.contains_key(number));
+            let new: BTreeSet<_> = new.take(additions::MAX + 1).collect();
+            let obstacle = if self.cluster.known().catalog.level < TENANT_ISOLATION {
+                "the cluster's upgrade is not finished".to_owned()
+            } else if read.additions.len() + new.len() > additions::MAX {
+                format!(
+                    "a registry keeps at most {} additions; load these into a litigation registry of their own",
+                    additions::MAX
+                )
+            } else {
+                return additions::add(
+                    &self.cluster,
+                    parent.map(|(id, _)| (registry.id, id)),
+                    &mut read.additions,
+                    new,
+                )
+                .await;
+            };
+            read.notes.push(format!("WARNING: the next full list will drop these numbers, because {obstacle}"));
+        }
+        Ok(())
     }
 
     /// Brings a version to all shards, up to the point where it can be made active.
@@ -200,9 +280,18 @@ impl Imports {
 // === impl Read ===
 
 impl Read {
-    /// How a version is made of what was active before.
-    fn making(&self, before: Option<&Content>) -> VersionDelta<'_> {
-        VersionDelta::of(&self.lists, &self.timeline, self.add, before.map(|content| &content.coverage))
+    /// How a version is made of what was active before, and the additions that it keeps.
+    fn making(&self, before: Option<&Content>) -> (VersionDelta<'_>, Additions) {
+        let mut kept = self.additions.clone();
+        if let Some(removals) = &self.removals {
+            return (VersionDelta::Edit(removals.clone()), kept);
+        }
+        let mut delta =
+            VersionDelta::of(&self.lists, &self.timeline, self.add, before.map(|content| &content.coverage));
+        if let (VersionDelta::Edit(changes), false) = (&mut delta, self.is_by_hand) {
+            additions::keep_in_changes(&mut kept, changes);
+        }
+        (delta, kept)
     }
 
     /// What comes of it: foreseen, or by what the shards counted.
@@ -240,6 +329,7 @@ impl Read {
             numbers: by_area.values().sum(),
             by_area,
             checksum: 0,
+            additions: Default::default(),
             unconfirmed,
             report: LoadReport::default(),
         };

@@ -11,6 +11,7 @@
 //! history.
 
 mod activate;
+mod additions;
 mod amend;
 mod areas;
 mod delta;
@@ -132,7 +133,8 @@ impl Imports {
         let received = self.unless_stopped(&progress, started + self.limit(), received).await;
         let outcome = match received {
             Ok((asked, registry, files)) => {
-                let load = Load { asked, registry, files, progress: &progress, load: job.load, started };
+                let load =
+                    Load { asked, registry, files, progress: &progress, load: job.load, started, is_sync: false };
                 self.load(load).await
             }
             Err(why) => Err(why),
@@ -162,7 +164,7 @@ impl Imports {
                 return Err(Error::Protocol("an import has at least one file"));
             }
             let load = Uuid::now_v7().as_u128();
-            self.load(Load { asked, registry, files, progress: &progress, load, started }).await
+            self.load(Load { asked, registry, files, progress: &progress, load, started, is_sync: true }).await
         };
         let outcome = outcome.await;
         self.tell(&outcome, &progress);

@@ -30,6 +30,10 @@ pub struct LoadRequest {
     pub force: bool,
     /// Add to what is there, and take nothing off.
     pub add: bool,
+    /// Take numbers off that were added with `add`.
+    pub remove: bool,
+    /// A file with the same bytes as an earlier one may have a later date.
+    pub confirm_unchanged: bool,
     /// Change nothing.
     pub dry_run: bool,
     /// Give back the lines that cannot be read.
@@ -54,6 +58,9 @@ impl LoadRequest {
     pub fn of(header: v1::ImportHeader, today: Date) -> Result<Self, Invalid> {
         let declaration = Declaration::of(&header, today)?;
         let reading = Overrides::of(&header)?;
+        if header.remove && (header.add || declaration.list_date.is_some()) {
+            return Err(Invalid::new("remove", "cannot be combined with add or list_date"));
+        }
         Ok(Self {
             registry: header.registry,
             declaration,
@@ -61,6 +68,8 @@ impl LoadRequest {
             max_bad_lines: header.max_bad_lines.into(),
             force: header.force,
             add: header.add,
+            remove: header.remove,
+            confirm_unchanged: header.confirm_unchanged,
             dry_run: header.dry_run,
             rejects: header.rejects,
             total_bytes: header.total_bytes,

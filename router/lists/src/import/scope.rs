@@ -3,6 +3,7 @@
 //! `fits` says what a load can be made from. Pure. Never inferred from the numbers: a list that happens to hold none of an area still covers
 //! it, and one that is cut off must not pass for a complete list of less.
 
+mod dates;
 mod declaration;
 mod fits;
 
@@ -24,6 +25,8 @@ use super::areas::{self, Counts};
 use super::error::Error;
 use super::read::{Entries, Lists, ReadFile};
 
+/// The note for files that do not say what they cover.
+pub const COVERS_EVERYTHING: &str = "nothing says which areas the files cover: they count as all there is";
 /// Areas that a note names.
 const NAMED: usize = 5;
 /// Longest text of file names in a source, bytes.
@@ -72,7 +75,7 @@ impl Scope {
         let mut areas: BTreeMap<Area, Origin> = BTreeMap::new();
         for file in &lists.files {
             for list in &file.lists {
-                let date = list_date(declaration, list, must_declare, notes)?;
+                let date = dates::list_date(declaration, file, list, must_declare, notes)?;
                 let origin = Origin::of(date, file);
                 Origin::join(&mut whole, &origin, joined_date);
                 covers_used |= list.declared.areas.is_empty();
@@ -227,39 +230,8 @@ fn speak_for_everything(
             partial.name, silent.name
         )));
     }
-    notes.push("nothing says which areas the files cover: they count as all there is".into());
+    notes.push(COVERS_EVERYTHING.into());
     Ok(true)
-}
-
-/// The date of one list. Of two the older one counts: a list must never look fresher than it is.
-fn list_date(
-    declaration: &Declaration,
-    list: &FileSummary,
-    must_declare: bool,
-    notes: &mut Vec<String>,
-) -> Result<Date, Error> {
-    let name = &list.name;
-    let date = match (declaration.list_date, list.declared.list_date) {
-        (Some(given), Some(own)) if given != own => {
-            let older = given.min(own);
-            notes
-                .push(format!("{name}: it says that it is of {own}, and {given} was given: the older counts, {older}"));
-            older
-        }
-        (Some(date), _) | (None, Some(date)) => date,
-        (None, None) if must_declare => {
-            return Err(Error::Coverage(format!(
-                "{name}: its name does not say of which date the list is; name the date"
-            )));
-        }
-        // Changes are no fresher than the last of them.
-        (None, None) => list.times.map_or(declaration.today, |times| times.latest.date().min(declaration.today)),
-    };
-    // Where it is tomorrow already, a list can be of tomorrow; one of later would never grow old in time.
-    if date > declaration.today.tomorrow().unwrap_or(Date::MAX) {
-        return Err(Error::Coverage(format!("{name}: the list is dated in the future, {date}")));
-    }
-    Ok(date)
 }
 
 // === impl Origin ===

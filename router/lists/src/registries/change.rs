@@ -19,7 +19,7 @@ use futures::{StreamExt, TryStreamExt};
 use tokio::time::Instant;
 use tracing::info;
 
-use super::settings::{lay_over, moves};
+use super::settings::{lay_over, moves, resolve_jurisdiction};
 use super::{Error, Found, Registries, find};
 
 /// Shards that are asked at a time.
@@ -35,7 +35,7 @@ impl Registries {
         let kind: RegistryKind = request.r#type.parse().map_err(|why| Invalid::new("type", format!("{why}")))?;
         let owner = self.owner(&request.owner).await?;
         let mut given = request.settings.unwrap_or_default();
-        given.jurisdiction.get_or_insert(request.jurisdiction);
+        given.jurisdiction = Some(resolve_jurisdiction(kind, &given.jurisdiction.unwrap_or(request.jurisdiction))?);
         given.max_age_days = given.max_age_days.or(Some(request.max_age_days).filter(|days| *days > 0));
         let usual = Settings::usual(kind, given.jurisdiction.as_deref().unwrap_or_default());
         let settings = lay_over(&usual, &given, kind)?;
@@ -68,8 +68,12 @@ impl Registries {
     /// Changes settings: those that are given, or all of them.
     pub async fn update(&self, request: v1::UpdateRegistryRequest) -> Result<Found, Error> {
         let deadline = decide::deadline();
-        let given = request.settings.unwrap_or_default();
+        let mut given = request.settings.unwrap_or_default();
         let mut found = self.get(&request.registry).await?;
+        if let Some(text) = given.jurisdiction.as_mut().filter(|text| **text != found.registry().settings.jurisdiction)
+        {
+            *text = resolve_jurisdiction(found.registry().kind, text)?;
+        }
         let id = found.id;
         let named = |edition: u64| {
             move |catalog: &dnc_core::catalog::Catalog| {

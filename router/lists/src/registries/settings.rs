@@ -3,6 +3,7 @@
 
 use dnc_core::exemption::Months;
 use dnc_core::failure::Invalid;
+use dnc_core::place::Place;
 use dnc_core::place::Regions;
 use dnc_core::registry::{Fetch, Guard, Reading, RegistryKind, Schedule as Stored, Settings};
 use dnc_core::tenant::AreaSet;
@@ -50,7 +51,7 @@ pub fn lay_over(base: &Settings, given: &v1::RegistrySettings, kind: RegistryKin
             format!("a registry of type {kind} changes entry by entry, nothing is fetched"),
         ));
     }
-    let settings = Settings {
+    let mut settings = Settings {
         schedule: schedule(base, given, fetch.as_ref(), kind, &jurisdiction)?,
         jurisdiction,
         enabled: given.enabled.unwrap_or(base.enabled),
@@ -82,10 +83,41 @@ pub fn lay_over(base: &Settings, given: &v1::RegistrySettings, kind: RegistryKin
         sync_adds: sync_adds(given.sync_adds.unwrap_or(base.sync_adds), kind)?,
         waivers: base.waivers.clone(),
     };
+    follow_place(base, given, kind, &mut settings);
     match &given.waivers {
         Some(given) => Ok(Settings { waivers: waivers::read(&given.waivers, kind, &settings)?, ..settings }),
         None => Ok(settings),
     }
+}
+
+/// Values that are still the defaults of the old country become those of the new one, such as after a change of `default_country`.
+fn follow_place(base: &Settings, given: &v1::RegistrySettings, kind: RegistryKind, settings: &mut Settings) {
+    let (old, new) = (base.clone().with_defaults_of_place(kind), settings.clone().with_defaults_of_place(kind));
+    if given.max_age_days.is_none() && base.max_age_days == old.max_age_days {
+        settings.max_age_days = new.max_age_days;
+    }
+    if given.purchase_months.is_none() && base.exemption_months.purchase == old.exemption_months.purchase {
+        settings.exemption_months.purchase = new.exemption_months.purchase;
+    }
+    if given.inquiry_months.is_none() && base.exemption_months.inquiry == old.exemption_months.inquiry {
+        settings.exemption_months.inquiry = new.exemption_months.inquiry;
+    }
+}
+
+/// The code for a jurisdiction that is given by name. A state's or a country's registry rejects one that is unknown, because its
+/// defaults would be those of US federal law.
+pub fn resolve_jurisdiction(kind: RegistryKind, text: &str) -> Result<String, Invalid> {
+    Invalid::limit("jurisdiction", text, MAX_JURISDICTION)?;
+    let is_known = Place::of_registry(kind, &Settings { jurisdiction: text.into(), ..Settings::default() }).is_some();
+    let (named, expected) = match kind {
+        _ if is_known || text.trim().is_empty() => return Ok(text.into()),
+        // Released clients send `US` by default.
+        RegistryKind::State if text == "US" => return Ok(text.into()),
+        RegistryKind::State => (Place::state_named(text), "a state or province, such as FL, Florida or CA-ON"),
+        RegistryKind::Federal => (Place::country_named(text), "a country code, such as US, CA or GB"),
+        _ => return Ok(text.into()),
+    };
+    named.map(|place| place.to_string()).ok_or_else(|| Invalid::new("jurisdiction", format!("must be {expected}")))
 }
 
 /// Whether a key that was given for one place would now be sent to another one.

@@ -261,6 +261,7 @@ fn load(fake: &Fake, registry: RegistryId, area: &str) {
         numbers: 5,
         by_area: Default::default(),
         checksum: 0,
+        additions: Default::default(),
         unconfirmed: BTreeSet::new(),
         report: LoadReport::default(),
     };

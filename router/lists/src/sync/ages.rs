@@ -110,6 +110,7 @@ mod tests {
             numbers: 2,
             by_area: BTreeMap::new(),
             checksum: 0,
+            additions: Default::default(),
             unconfirmed: std::collections::BTreeSet::new(),
             report: LoadReport::default(),
         };

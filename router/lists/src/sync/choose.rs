@@ -200,7 +200,15 @@ mod tests {
             panic!("a version");
         };
         let (by_area, report) = (BTreeMap::new(), LoadReport::default());
-        let content = Content { coverage, numbers: 1, by_area, checksum: 0, unconfirmed: BTreeSet::new(), report };
+        let content = Content {
+            coverage,
+            numbers: 1,
+            by_area,
+            checksum: 0,
+            additions: Default::default(),
+            unconfirmed: BTreeSet::new(),
+            report,
+        };
         fake.change(Change::SealVersion { registry: registry.id, version: id, content });
         if active {
             let from = registry.active;

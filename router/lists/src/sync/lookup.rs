@@ -84,6 +84,9 @@ impl Syncs {
     pub async fn lookup(&self, tenant: TenantId, registry: &str, number: &str) -> Result<LookupResult, Error> {
         let number = PhoneNumber::parse(number).map_err(|why| Invalid::new("phone_number", why.to_string()))?;
         let registry = self.registry(registry).await?;
+        if registry.owner.is_some_and(|owner| owner != tenant) {
+            return Err(Error::UnknownRegistry);
+        }
         let name = registry.name.clone();
         let fetch = registry.settings.fetch.as_ref().filter(|fetch| !fetch.lookup_url.is_empty());
         let fetch = fetch.ok_or_else(|| Error::NoLookup(name.clone()))?;

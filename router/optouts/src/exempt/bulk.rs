@@ -2,13 +2,16 @@
 
 use dnc_clock as clock;
 use dnc_cluster::can_answer;
+use dnc_cluster::decide::{self, ChangeError, RETRIES};
+use dnc_core::catalog::{Change, Refusal};
 use dnc_core::command::{ShardCommand, ShardRefusal, ShardReply};
-use dnc_core::exemption::Exemption;
+use dnc_core::exemption::{Exemption, SUPERSEDED};
 use dnc_core::failure::Invalid;
 use dnc_core::failure::MAX_ID_BYTES;
 use dnc_core::ids::{BadRequestId, RequestId, ShardId, TenantId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::suppression::{FIXED_BYTES, MAX_TEXT, Removal};
+use dnc_core::tenant::SettingsPatch;
 use dnc_proto::v1::{BulkGrantExemptionsRequest, BulkRevokeExemptionsRequest, NamedExemption};
 use tokio::time::Instant;
 
@@ -55,9 +58,15 @@ impl Exemptions {
         let size = |exemption: &Exemption| FIXED_BYTES + exemption.details.len();
         let command = |batch: &[Item<Exemption>]| ShardCommand::GrantMany {
             grants: batch.iter().map(|item| (item.number, item.exemption.clone())).collect(),
+            restore_withdrawn: bulk.restore_withdrawn,
         };
-        let answer = self.write_many(request, items, size, command, deadline).await?;
+        let answer = self.write_many(tenant, request, items, size, command, deadline).await?;
         account("grant", &answer);
+        let noted = self.note_import(tenant, &bulk.source).await;
+        noted.map_err(|why| Error::Stopped {
+            why: format!("the date of the import was not recorded: {why}"),
+            done: answer.acknowledged(),
+        })?;
         Ok(answer)
     }
 
@@ -71,7 +80,7 @@ impl Exemptions {
         let items = bulk.items.iter().map(named).collect();
         let removal = Removal {
             request: (!bulk.left_out).then_some(request),
-            reason: bulk.reason,
+            reason: if bulk.left_out && bulk.corrected { SUPERSEDED.into() } else { bulk.reason },
             removed_by: bulk.revoked_by,
             removed_ms: clock::now_ms(),
         };
@@ -80,14 +89,36 @@ impl Exemptions {
             exemptions: batch.iter().map(|item| (item.number, item.id)).collect(),
             removal: removal.clone(),
         };
-        let answer = self.write_many(request, items, |_| FIXED_BYTES, command, deadline).await?;
+        let answer = self.write_many(tenant, request, items, |_| FIXED_BYTES, command, deadline).await?;
         account("revoke", &answer);
         Ok(answer)
+    }
+
+    /// Records that a source with a maximum age was imported today.
+    async fn note_import(&self, tenant: TenantId, source: &str) -> Result<(), ChangeError> {
+        let (deadline, today, mut known) = (decide::deadline(), clock::today(), self.cluster.known());
+        for _ in 0..=RETRIES {
+            let Some(current) = known.catalog.tenants.get(&tenant) else { return Ok(()) };
+            let mut options = current.options.clone();
+            match options.exemption_sources.get_mut(source) {
+                Some(source) if source.imported_on < today => source.imported_on = today,
+                _ => return Ok(()),
+            }
+            let patch = SettingsPatch { options: Some(options), ..SettingsPatch::new(tenant, Some(current.edition)) };
+            match decide::propose(&self.cluster, &Change::PatchTenant(patch.into()), deadline).await {
+                Err(ChangeError::Refused(Refusal::Edited)) => {
+                    known = decide::propose(&self.cluster, &Change::Read, deadline).await?.1
+                }
+                proposed => return proposed.map(drop),
+            }
+        }
+        Err(ChangeError::Refused(Refusal::Edited))
     }
 
     /// Has the shards carry out what the items ask for, a command of some hundred at a time.
     async fn write_many<T>(
         &self,
+        tenant: TenantId,
         request: RequestId,
         read: Vec<Read<T>>,
         size: impl Fn(&T) -> usize,
@@ -111,7 +142,9 @@ impl Exemptions {
             let positions: Vec<usize> = batch.iter().map(|item| item.position).collect();
             async move { (positions, self.cluster.write(shard, &command, deadline).await) }
         };
-        for (positions, reply) in commands::write_all(&self.room, items, deadline, shard_of, size_of, write).await {
+        for (positions, reply) in
+            commands::write_all(&self.room.of(tenant), items, deadline, shard_of, size_of, write).await
+        {
             let all = match reply {
                 Ok(ShardReply::GrantedMany(outcomes)) if outcomes.len() == positions.len() => {
                     for (position, outcome) in positions.into_iter().zip(outcomes) {
@@ -135,7 +168,7 @@ impl Exemptions {
                 answers[position].outcome = all.clone();
             }
         }
-        Ok(BulkAnswer { request, items: answers })
+        Ok(BulkAnswer { request, items: answers, notes: Default::default() })
     }
 }
 
@@ -147,8 +180,8 @@ fn named(item: &NamedExemption) -> Read<()> {
 
 /// Whether an exemption was refused for what came after the day that it rests on.
 fn is_newer(why: &ShardRefusal) -> bool {
-    use ShardRefusal::{Ended, Later, OptedOut, Revoked};
-    matches!(why, OptedOut(_) | Revoked(_) | Later(_) | Ended)
+    use ShardRefusal::{Ended, Later, OptedOut, Revoked, Withdrawn};
+    matches!(why, OptedOut(_) | Revoked(_) | Later(_) | Ended | Withdrawn { .. })
 }
 
 /// Counts the outcomes in metrics and the log.

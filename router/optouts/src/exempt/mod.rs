@@ -21,6 +21,7 @@ use dnc_core::ids::{BadRequestId, RequestId, ShardId, TenantId};
 use dnc_core::log_key::LogKey;
 use dnc_core::number::PhoneNumber;
 use dnc_core::query::{ShardAnswer, ShardQuery};
+use dnc_core::release::TENANT_ISOLATION;
 use dnc_core::suppression::{self, MAX_TEXT};
 use dnc_proto::v1;
 pub use dnc_proto::v1::{GrantExemptionRequest as Grant, RevokeExemptionRequest as Revocation};
@@ -121,6 +122,10 @@ fn read(mut grant: Grant, id: RequestId, tenant: TenantId) -> Result<(PhoneNumbe
     if since > latest_today() {
         return Err(Invalid::new("since", "must not be in the future"));
     }
+    if ground.is_placeholder(since) {
+        let why = format!("{since} is a placeholder, or consent from before the TCPA of 1991; give the real date");
+        return Err(Invalid::new("since", why));
+    }
     Invalid::require("granted_by", &grant.granted_by, MAX_ID_BYTES)?;
     grant.proof_sha256.make_ascii_lowercase();
     let now_ms = clock::now_ms();
@@ -158,7 +163,7 @@ fn latest_today() -> Date {
 
 impl From<Revoked> for v1::RevokeExemptionResponse {
     fn from(revoked: Revoked) -> Self {
-        Self { revoked: revoked.revoked, phone_number: revoked.number.to_string() }
+        Self { revoked: revoked.revoked, phone_number: revoked.number.to_string(), notes: Vec::new() }
     }
 }
 
@@ -187,6 +192,20 @@ impl Exemptions {
         let outcome = self.try_revoke(tenant, revocation).await;
         telemetry::exemptions("revoke", outcome.is_ok(), 1);
         outcome
+    }
+
+    /// The names of the tenants that have an exemption for a number. Empty if the shard cannot say.
+    pub async fn exempt_tenants(&self, number: PhoneNumber) -> Vec<String> {
+        let (known, deadline) = (self.cluster.known(), Instant::now() + self.limit);
+        let Some(shard) = self.shard(number).ok().filter(|_| known.catalog.level >= TENANT_ISOLATION) else {
+            return Vec::new();
+        };
+        let Ok(ShardAnswer::Tenants(ids)) =
+            self.cluster.query(shard, &ShardQuery::ExemptTenants(number), deadline).await
+        else {
+            return Vec::new();
+        };
+        ids.iter().filter_map(|id| known.catalog.tenants.get(id)).map(|tenant| tenant.name.clone()).collect()
     }
 
     /// All exemptions of a number, ended ones included, in the order in which they were granted.

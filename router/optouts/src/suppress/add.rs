@@ -7,7 +7,7 @@ use dnc_core::number::PhoneNumber;
 use dnc_proto::v1;
 
 use super::target::{named, open};
-use super::{Addition, Error, Suppressions, entry, outcome_of};
+use super::{Addition, Error, Suppressions, entry, outcome_of, scopes};
 use crate::telemetry;
 
 /// A number that is listed now.
@@ -21,6 +21,8 @@ pub struct Added {
     pub registry: String,
     /// Exemptions of the number that it ended.
     pub exemptions_ended: u64,
+    /// A warning about its scope.
+    pub note: Option<&'static str>,
 }
 
 impl From<Added> for v1::AddSuppressionResponse {
@@ -30,6 +32,7 @@ impl From<Added> for v1::AddSuppressionResponse {
             phone_number: added.number.to_string(),
             registry: added.registry,
             exemptions_ended: added.exemptions_ended,
+            notes: added.note.into_iter().map(Into::into).collect(),
         }
     }
 }
@@ -48,15 +51,17 @@ impl Suppressions {
     async fn try_add(&self, tenant: TenantId, addition: Addition) -> Result<Added, Error> {
         let request = entry::request_id(&addition.request_id)?;
         let registry = addition.registry.clone();
-        let (number, suppression) = entry::read(addition, request, tenant, now_ms())?;
+        let (number, mut suppression) = entry::read(addition, request, tenant, now_ms())?;
         let target = self.target(tenant, number, &registry, request).await?;
-        open(&self.cluster.known(), tenant, named(&registry))?;
+        let known = self.cluster.known();
+        open(&known, tenant, named(&registry))?;
+        let note = scopes::settle(&known.catalog, &mut suppression);
         let command = ShardCommand::Suppress(command::Addition { number, registry: target.registry, suppression });
         let (id, exemptions_ended) = match self.write(&target, &command).await? {
             ShardReply::Suppressed { id, exemptions_ended } => (id, exemptions_ended),
             _ => return Err(Error::Unexpected),
         };
         self.log(&target, "suppression added");
-        Ok(Added { id, number, registry: target.registry_name, exemptions_ended })
+        Ok(Added { id, number, registry: target.registry_name, exemptions_ended, note })
     }
 }

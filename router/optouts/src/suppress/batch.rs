@@ -70,7 +70,7 @@ impl Suppressions {
         let size_of = |item: &Item| item.addition.suppression.size();
         let write = |shard, batch| self.write_batch(tenant, request, shard, batch, deadline);
         let mut all = Written::default();
-        for one in commands::write_all(&self.room, items, deadline, shard_of, size_of, write).await {
+        for one in commands::write_all(&self.room.of(tenant), items, deadline, shard_of, size_of, write).await {
             all.outcomes.extend(one.outcomes);
             all.added += one.added;
             all.exemptions_ended.extend(one.exemptions_ended);

@@ -14,9 +14,9 @@ use futures::StreamExt;
 use tokio::time::Instant;
 
 use super::batch::Item;
-use super::remove::{Of, Which, Why, bounded};
+use super::remove::{Which, Why, bounded};
 use super::target::{Target, live, named, open, shard};
-use super::{Bulk, BulkRemoval, Error, Fault, Outcome, Suppressions, entry, ids};
+use super::{Bulk, BulkRemoval, Error, Fault, Outcome, Suppressions, entry, ids, scopes};
 use crate::telemetry;
 
 /// Most items of one request.
@@ -32,6 +32,8 @@ pub struct BulkAnswer {
     pub request: RequestId,
     /// One for each item, in their order.
     pub items: Vec<BulkItem>,
+    /// Warnings about the scopes of added entries.
+    pub notes: BTreeSet<&'static str>,
 }
 
 /// What became of one item.
@@ -76,7 +78,7 @@ impl Suppressions {
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
         let known = self.catalog(&names).await?;
 
-        let now = now_ms();
+        let (now, mut notes) = (now_ms(), BTreeSet::new());
         let mut answers = Vec::with_capacity(bulk.items.len());
         let (mut items, mut faults) = (Vec::with_capacity(bulk.items.len()), Vec::new());
         for (position, addition) in bulk.items.into_iter().enumerate() {
@@ -91,7 +93,8 @@ impl Suppressions {
                 Ok(command::Addition { number, registry, suppression })
             };
             match read() {
-                Ok(addition) => {
+                Ok(mut addition) => {
+                    notes.extend(scopes::settle(&known.catalog, &mut addition.suppression));
                     let (id, number) = (addition.suppression.id, addition.number);
                     answers.push(BulkItem::new(Outcome::Unknown, Some(id), Some(number)));
                     items.push(Item { at: position as u64, addition });
@@ -113,7 +116,7 @@ impl Suppressions {
         for (at, ended) in written.exemptions_ended {
             answers[place(at)].exemptions_ended = ended;
         }
-        let answer = BulkAnswer { request, items: answers };
+        let answer = BulkAnswer { request, items: answers, notes };
         answer.account("add");
         self.counting.suppressions(tenant, answer.acknowledged(), 0);
         Ok(answer)
@@ -124,7 +127,10 @@ impl Suppressions {
         let deadline = Instant::now() + self.limit;
         let why = Why::new(bulk.reason, bulk.removed_by)?;
         let request = entry::request_id(&bulk.request_id)?;
-        let which = Which::Until(bounded(&bulk.request_id, request, now_ms())?, Of::read(&bulk.scope)?);
+        let which = Which::Until(
+            bounded(&bulk.request_id, request, now_ms())?,
+            scopes::of_removal(&self.cluster.known().catalog, tenant, &bulk.scope)?,
+        );
         check_count("phone_numbers", bulk.phone_numbers.len())?;
         let name = named(&bulk.registry);
         let known = self.catalog(&[name]).await?;
@@ -150,7 +156,7 @@ impl Suppressions {
             }
         });
         let items = futures::stream::iter(removals).buffered(REMOVALS_AT_ONCE).collect().await;
-        let answer = BulkAnswer { request, items };
+        let answer = BulkAnswer { request, items, notes: BTreeSet::new() };
         answer.account("remove");
         self.counting.suppressions(tenant, 0, answer.items.iter().map(|item| item.removed).sum());
         Ok(answer)

@@ -62,7 +62,9 @@ pub enum Error {
     #[error("{0}; try again")]
     Unanswered(#[from] QueryError),
     /// Too many exports and imports at a time.
-    #[error("{0} exports and imports are under way, no more are taken; try again later")]
+    #[error(
+        "this router runs at most {0} exports and imports at a time, and this tenant's share of them is in use; retry later"
+    )]
     Busy(usize),
     /// A line of an import that cannot be read.
     #[error("line {line}: {detail}; {done} entries before it were taken in, and importing them again is safe")]

@@ -66,7 +66,7 @@ impl Export {
 impl Suppressions {
     /// All entries of a tenant, or those of one registry.
     pub async fn export(&self, tenant: TenantId, format: Format, registry: &str) -> Result<Export, Error> {
-        let slot = self.stream_slot()?;
+        let slot = self.stream_slot(tenant)?;
         let known = self.catalog(&[]).await?;
         let only = match registry {
             "" => None,

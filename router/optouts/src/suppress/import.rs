@@ -63,7 +63,7 @@ impl Suppressions {
         registry: &str,
         pieces: impl Stream<Item = Result<Bytes, Error>> + Send,
     ) -> Result<Imported, Error> {
-        let _slot = self.stream_slot()?;
+        let _slot = self.stream_slot(tenant)?;
         let names: &[&str] = if registry.is_empty() { &[] } else { &[registry] };
         let known = self.catalog(names).await?;
         for name in names {

@@ -27,6 +27,7 @@ pub mod prefix;
 mod records;
 mod remove;
 mod room;
+mod scopes;
 mod search;
 mod target;
 mod text;
@@ -36,11 +37,11 @@ mod walk;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dnc_core::ids::RequestId;
-use tokio::sync::Semaphore;
+use dnc_core::ids::{RequestId, TenantId};
 
 use dnc_cluster::SharedCluster;
 use dnc_cluster::counting::CheckCounters;
+use dnc_cluster::shares::{Account, Permit, Shares};
 
 pub use self::batch::Outcome;
 pub use self::bulk::{BulkAnswer, BulkItem};
@@ -74,7 +75,7 @@ pub struct Suppressions {
     /// Time for one request.
     limit: Duration,
     /// Places for exports and imports.
-    streams: Arc<Semaphore>,
+    streams: Arc<Shares>,
     room: BulkRoom,
     counting: CheckCounters,
 }
@@ -84,7 +85,7 @@ pub struct Suppressions {
 impl Suppressions {
     /// Writes to this cluster; each request has this long.
     pub fn new(cluster: SharedCluster, limit: Duration) -> Self {
-        let streams = Arc::new(Semaphore::new(STREAMS_AT_ONCE));
+        let streams = Shares::new(STREAMS_AT_ONCE);
         Self { cluster, limit, streams, room: BulkRoom::default(), counting: CheckCounters::default() }
     }
 
@@ -103,8 +104,10 @@ impl Suppressions {
     }
 
     /// A place for an export or import.
-    fn stream_slot(&self) -> Result<tokio::sync::OwnedSemaphorePermit, Error> {
-        Arc::clone(&self.streams).try_acquire_owned().map_err(|_| Error::Busy(STREAMS_AT_ONCE))
+    fn stream_slot(&self, tenant: TenantId) -> Result<Permit, Error> {
+        self.streams
+            .take(Account::Tenant(tenant), 1, &self.cluster.known().catalog)
+            .map_err(|_| Error::Busy(STREAMS_AT_ONCE))
     }
 }
 

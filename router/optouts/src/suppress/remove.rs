@@ -15,7 +15,7 @@ use dnc_core::suppression::{self, MAX_TEXT, Scope, Suppression};
 use dnc_proto::v1;
 
 use super::target::Target;
-use super::{Error, Removal, Suppressions, entry, ids, outcome_of};
+use super::{Error, Removal, Suppressions, entry, ids, outcome_of, scopes};
 use crate::telemetry;
 
 /// How far ahead of this router's clock the time in a removal's id may be. Beyond that it bounds nothing.
@@ -157,9 +157,10 @@ impl Suppressions {
         let why = Why::new(removal.reason, removal.removed_by)?;
         let request = entry::request_id(&removal.request_id)?;
         let which = match named(&removal.entry_ids)? {
-            entries if entries.is_empty() => {
-                Which::Until(bounded(&removal.request_id, request, now_ms())?, Of::read(&removal.scope)?)
-            }
+            entries if entries.is_empty() => Which::Until(
+                bounded(&removal.request_id, request, now_ms())?,
+                scopes::of_removal(&self.cluster.known().catalog, tenant, &removal.scope)?,
+            ),
             _ if !removal.scope.is_empty() => {
                 return Err(Invalid::new("scope", "goes without entry_ids: they say which entries are meant").into());
             }

@@ -1,11 +1,13 @@
 //! Room for entries of bulks on their way to their shards, whoever sent them. A single opt-out waits behind what is on its way to its
 //! shard, and for the processors that it takes, so while such come bulks send one short command at a time.
 
+use std::collections::HashMap;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_core::command::MAX_BATCH;
+use dnc_core::ids::TenantId;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -24,6 +26,9 @@ const URGENT: Duration = Duration::from_secs(3);
 #[derive(Clone)]
 pub struct BulkRoom {
     places: Arc<Semaphore>,
+    /// A tenant's commands queue here first, so that another tenant's never wait behind more than one roomful of them.
+    own: Arc<Semaphore>,
+    by_tenant: Arc<Mutex<HashMap<TenantId, Arc<Semaphore>>>>,
     turn: Arc<Semaphore>,
     last_single: Arc<Mutex<Option<Instant>>>,
 }
@@ -32,6 +37,8 @@ impl Default for BulkRoom {
     fn default() -> Self {
         BulkRoom {
             places: Arc::new(Semaphore::new(ENTRIES)),
+            own: Arc::new(Semaphore::new(ENTRIES)),
+            by_tenant: Arc::default(),
             turn: Arc::new(Semaphore::new(1)),
             last_single: Arc::default(),
         }
@@ -39,6 +46,12 @@ impl Default for BulkRoom {
 }
 
 impl BulkRoom {
+    /// The room as one tenant uses it.
+    pub fn of(&self, tenant: TenantId) -> Self {
+        let own = Arc::clone(self.by_tenant.lock().entry(tenant).or_insert_with(|| Arc::new(Semaphore::new(ENTRIES))));
+        Self { own, ..self.clone() }
+    }
+
     /// Notes that a single write begins.
     pub fn single(&self) {
         *self.last_single.lock() = Some(Instant::now());
@@ -51,15 +64,16 @@ impl BulkRoom {
 
     /// Makes a write of so many entries as soon as there is room for them, and without any at the deadline.
     pub async fn write<T>(&self, entries: usize, deadline: Instant, write: impl Future<Output = T>) -> T {
+        let places = u32::try_from(entries.min(ENTRIES)).expect("a small constant");
+        let own = timeout_at(deadline, self.own.acquire_many(places)).await;
         let patience = deadline.saturating_duration_since(Instant::now()).saturating_sub(URGENT);
         let turn = if self.is_shared() { timeout(patience, self.turn.acquire()).await.ok() } else { None };
-        let places = u32::try_from(entries.min(ENTRIES)).expect("a small constant");
         let room = timeout_at(deadline, self.places.acquire_many(places)).await;
         let mut write = pin!(write);
         if let Ok(written) = timeout(USUAL, &mut write).await {
             return written;
         }
-        drop((turn, room));
+        drop((own, turn, room));
         write.await
     }
 

@@ -1,41 +1,55 @@
-//! How much is taken in at once: requests and connections beyond a bound are refused early, so that what is taken in is
-//! answered in time.
+//! Admission control. Work beyond a limit is rejected early, so that admitted work finishes in time.
 //!
-//! One bound for both APIs, of which each tenant has a share ([`share`]). A refused caller is told when to come back ([`turns`]), or
-//! goes to another router. Probes are never refused: a router that is busy is not dead.
+//! The limits apply to all APIs together, and each tenant has a share of each. A client without a key has a small budget of its own.
+//! Probes are never rejected: a busy router is not a dead one.
 
-mod share;
-mod turns;
+mod connections;
 
+use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use dnc_cluster::shares::{Account, Permit, Shares, Shortfall};
+use dnc_core::catalog::Catalog;
 use dnc_core::failure::{Failure, Kind};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use dnc_core::ids::TenantId;
+use dnc_core::share::Shortage;
+use parking_lot::Mutex;
+use tokio::sync::Semaphore;
 
-pub use self::share::Permit;
-use self::share::{Account, Refused, Shares};
+pub use self::connections::{ConnectionSlot, Connections};
 use crate::Limits;
 
-/// The slots for requests and connections.
+/// The requests and the bytes of memory for clients that belong to no tenant.
+const ANONYMOUS_REQUESTS: usize = 128;
+const ANONYMOUS_MEMORY: usize = 32 << 20;
+
+/// The limits on requests.
 pub struct Admission {
-    requests: Arc<Shares>,
-    connections: Arc<Semaphore>,
-    started: Instant,
+    requests: Pools,
+    memory: Pools,
+    /// One permit for each tenant. There are at most `MAX_TENANTS`.
+    cpu: Mutex<HashMap<TenantId, Arc<Semaphore>>>,
 }
 
-/// Too many requests are under way; and how long to wait.
+struct Pools {
+    known: Arc<Shares>,
+    anonymous: Arc<Shares>,
+}
+
+/// A limit is reached, and when to retry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Overloaded {
-    /// Whoever asks.
-    #[error("this router has as many requests under way as it takes; try again a little later, or another router")]
-    Router(Duration),
-    /// Of this tenant.
-    #[error("this tenant has as many requests under way as are its share of this router; try again a little later")]
-    Tenant(Duration),
+    /// The router's limit.
+    #[error("this router has reached its limit on {0}; retry shortly, or use another router")]
+    Router(&'static str, Duration),
+    /// The tenant's share of it.
+    #[error("this tenant has used its share of the router's limit on {0}; retry shortly")]
+    Tenant(&'static str, Duration),
+    /// The limit for clients without a tenant.
+    #[error("too many requests without an API key or a valid tenant are in progress; retry shortly")]
+    Anonymous(Duration),
 }
-
-// === impl Failure for Overloaded ===
 
 impl Failure for Overloaded {
     fn kind(&self) -> Kind {
@@ -43,41 +57,74 @@ impl Failure for Overloaded {
     }
 
     fn retry_after(&self) -> Option<Duration> {
-        let (Overloaded::Router(wait) | Overloaded::Tenant(wait)) = self;
+        let (Overloaded::Router(_, wait) | Overloaded::Tenant(_, wait) | Overloaded::Anonymous(wait)) = self;
         Some(*wait)
     }
 }
 
-// === impl Admission ===
-
 impl Admission {
-    /// All slots are free.
     pub fn new(limits: &Limits) -> Self {
+        let pools = |known, anonymous| Pools { known: Shares::new(known), anonymous: Shares::new(anonymous) };
         Self {
-            requests: Shares::new(limits.max_in_flight),
-            connections: Arc::new(Semaphore::new(limits.max_connections.min(Semaphore::MAX_PERMITS))),
-            started: Instant::now(),
+            requests: pools(limits.max_in_flight, ANONYMOUS_REQUESTS),
+            memory: pools(limits.max_request_memory, ANONYMOUS_MEMORY),
+            cpu: Mutex::default(),
         }
     }
 
-    /// A slot for a request of this tenant. `is_alone` means that the cluster has no other tenant.
-    pub fn request(&self, account: Account, is_alone: bool) -> Result<Permit, Overloaded> {
-        self.requests.take(account, is_alone, || self.started.elapsed()).map_err(|(why, wait)| {
-            let (what, why) = match why {
-                Refused::Full => ("request", Overloaded::Router(wait)),
-                Refused::Share => ("share", Overloaded::Tenant(wait)),
-            };
-            metrics::counter!("dnc_router_refused_total", "what" => what).increment(1);
-            why
-        })
+    /// A slot for a request.
+    pub fn request(&self, account: Account, catalog: &Catalog) -> Result<Permit, Overloaded> {
+        let permit = self.requests.of(account).take(account, 1, catalog);
+        permit.map_err(|why| rejected(account, why, "concurrent requests (max_in_flight)", ["request", "share"]))
     }
 
-    /// A place for a connection.
-    pub fn connection(&self) -> Option<OwnedSemaphorePermit> {
-        let place = Arc::clone(&self.connections).try_acquire_owned().ok();
-        if place.is_none() {
-            metrics::counter!("dnc_router_refused_total", "what" => "connection").increment(1);
-        }
-        place
+    /// The most memory that one request may use. It leaves room for the requests of other accounts.
+    pub fn max_memory(&self, account: Account) -> usize {
+        self.memory.of(account).limit() / 3
     }
+
+    /// Increases a request's memory permit to at least `bytes`.
+    pub fn memory(
+        &self,
+        held: &mut Option<Permit>,
+        account: Account,
+        bytes: usize,
+        catalog: &Catalog,
+    ) -> Result<(), Overloaded> {
+        let claimed = match held {
+            Some(permit) => permit.grow_to(bytes),
+            None => self.memory.of(account).take(account, bytes, catalog).map(|permit| *held = Some(permit)),
+        };
+        claimed.map_err(|why| rejected(account, why, "request memory (max_request_memory_bytes)", ["memory"; 2]))
+    }
+
+    /// The permit that a tenant's heavy requests take turns with.
+    pub fn cpu(&self, tenant: TenantId) -> Arc<Semaphore> {
+        Arc::clone(self.cpu.lock().entry(tenant).or_insert_with(|| Arc::new(Semaphore::new(1))))
+    }
+}
+
+impl Pools {
+    fn of(&self, account: Account) -> &Arc<Shares> {
+        if matches!(account, Account::Address(_)) { &self.anonymous } else { &self.known }
+    }
+}
+
+fn rejected(
+    account: Account,
+    why: Shortfall,
+    limit: &'static str,
+    [of_router, of_tenant]: [&'static str; 2],
+) -> Overloaded {
+    let (label, error) = match (account, why.of) {
+        (Account::Address(_), _) => ("anonymous", Overloaded::Anonymous(why.retry_after)),
+        (_, Shortage::Limit) => (of_router, Overloaded::Router(limit, why.retry_after)),
+        (_, Shortage::Share) => (of_tenant, Overloaded::Tenant(limit, why.retry_after)),
+    };
+    count_rejection(label);
+    error
+}
+
+pub fn count_rejection(what: &'static str) {
+    metrics::counter!("dnc_router_refused_total", "what" => what).increment(1);
 }

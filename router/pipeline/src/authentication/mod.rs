@@ -7,31 +7,32 @@
 pub mod jwt;
 mod limits;
 mod notices;
+mod peer;
 mod permission;
 mod session;
 
-use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_clock::now_ms;
 use dnc_cluster::SharedCluster;
+use dnc_cluster::shares::Account;
 use dnc_core::access::{ApiKey, BadApiKey, Denied, Principal, is_same};
 use dnc_core::failure::{Failure, Kind};
-use dnc_core::privacy::{log_key, masked};
+use dnc_core::privacy::{log_key, masked_account};
 use dnc_meta_client::CatalogSnapshot;
 use http::HeaderValue;
-use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use self::jwt::{BadToken, Tokens};
 pub use self::limits::TenantLimit;
 use self::limits::{KeyRates, Limits};
 use self::notices::Notices;
+pub use self::peer::Peer;
 pub use self::permission::required;
 pub use self::session::Session;
-use self::session::{End, Seen};
+use self::session::{End, Seen, TenantChoice};
 use crate::{AuthSettings, RequestHead, telemetry};
 
 /// Most bytes of a key file that are read: much more than a key has.
@@ -60,13 +61,6 @@ pub struct Authentication {
     cluster: SharedCluster,
     limits: Limits,
     notices: Notices,
-}
-
-/// The other end of a connection, and the key that it showed last: the next call's is compared with that, and looked up no more.
-#[derive(Default)]
-pub struct Peer {
-    address: Option<SocketAddr>,
-    last: Mutex<Option<(Box<[u8]>, Session)>>,
 }
 
 /// Why a call is refused.
@@ -105,6 +99,9 @@ pub enum AuthError {
     /// The key is of another tenant than the one that is named.
     #[error("this API key calls for its own tenant, not for the one that is named")]
     OtherTenant,
+    /// The request concerns all tenants, and the key is one tenant's.
+    #[error("this request concerns all tenants, so it needs a cluster-wide key; this key is one tenant's")]
+    NotClusterWide,
     /// Faster than the key or its tenant may.
     #[error("this API key, or its tenant, has asked about as many numbers as it may each second")]
     TooFast(Duration),
@@ -159,7 +156,7 @@ impl Authentication {
             Some((Some(access), weight)) => Ok((access, weight)),
             None => Err(AuthError::UndeclaredEndpoint),
         };
-        let entered = self.recognise(peer, credential).and_then(|session| {
+        let entered = self.recognise(peer, credential, tenant).and_then(|session| {
             let (access, weight) = needed?;
             session.seen.principal.check(access)?;
             session.check_tenant(tenant)?;
@@ -174,7 +171,7 @@ impl Authentication {
                 if is_enforced {
                     return Err(why);
                 }
-                self.notices.tell(&self.cluster.known(), tenant, peer.address, why);
+                self.notices.tell(&self.cluster.known(), tenant, peer.address(), why);
                 Ok(None)
             }
         }
@@ -190,7 +187,7 @@ impl Authentication {
     }
 
     /// The session of this key: the one of the call before on the same connection, unless keys have changed since.
-    fn recognise(&self, peer: &Peer, key: Option<&[u8]>) -> Result<Session, AuthError> {
+    fn recognise(&self, peer: &Peer, key: Option<&[u8]>, tenant: Option<&[u8]>) -> Result<Session, AuthError> {
         let key = key.ok_or(AuthError::NoKey)?;
         let known = self.cluster.known();
         let mut last = peer.last.lock();
@@ -198,17 +195,19 @@ impl Authentication {
             && session.seen.revision == known.catalog.keys.revision
             && is_same(shown, key)
             && session.check_end().is_ok()
+            && session.seen.end.choice.as_ref().is_none_or(|choice| *choice == TenantChoice::new(&known, tenant))
         {
             return Ok(session.clone());
         }
-        let session = self.look_up(&known, key)?;
+        let session = self.look_up(&known, key, tenant)?;
+        peer.owner.get_or_init(|| session.seen.principal.tenant.map_or(Account::Cluster, Account::Tenant));
         *last = Some((key.into(), session.clone()));
         Ok(session)
     }
 
-    fn look_up(&self, known: &CatalogSnapshot, key: &[u8]) -> Result<Session, AuthError> {
+    fn look_up(&self, known: &CatalogSnapshot, key: &[u8], tenant: Option<&[u8]>) -> Result<Session, AuthError> {
         if let Some(tokens) = self.tokens.as_ref().filter(|_| Tokens::is_meant(key)) {
-            return self.by_token(known, tokens, key);
+            return self.by_token(known, tokens, key, tenant);
         }
         let key: ApiKey = std::str::from_utf8(key).map_err(|_| BadApiKey::Form)?.parse()?;
         if self.admin.as_ref().is_some_and(|admin| is_same(admin.expose().as_bytes(), key.expose().as_bytes())) {
@@ -219,24 +218,28 @@ impl Authentication {
         if !record.is_live(now_ms()) {
             return Err(AuthError::Ended);
         }
-        let end = End { expires_ms: record.expires_ms, signed_by: None };
+        let end = End { expires_ms: record.expires_ms, ..End::default() };
         Ok(self.session(known, record.principal(), end, self.limits.of_key(known, record)))
     }
 
-    fn by_token(&self, known: &CatalogSnapshot, tokens: &Tokens, token: &[u8]) -> Result<Session, AuthError> {
+    fn by_token(
+        &self,
+        known: &CatalogSnapshot,
+        tokens: &Tokens,
+        token: &[u8],
+        named: Option<&[u8]>,
+    ) -> Result<Session, AuthError> {
         let token = tokens.read(token, now_ms())?;
-        let tenant = match &token.tenant {
-            Some(name) => match known.view.tenant_named(name) {
-                Some(tenant) => Some(tenant.id),
-                None if known.catalog.founding.is_some() => return Err(BadToken::Tenant.into()),
-                None => return Err(AuthError::NotYet),
-            },
-            None => None,
-        };
-        // Who it is may be anything, a number too.
-        let name = masked(&token.subject, log_key(&known.catalog)).into_owned();
-        let end = End { expires_ms: Some(token.expires_ms), signed_by: Some(token.signed_by) };
-        Ok(self.session(known, Principal { key: None, name, tenant, role: token.role }, end, None))
+        let tenant = token.tenants.choose(&known.catalog, named)?;
+        let name = masked_account(&token.subject, log_key(&known.catalog)).into_owned();
+        let choice = token.tenants.depends_on_request().then(|| TenantChoice::new(known, named));
+        let end = End { expires_ms: Some(token.expires_ms), signed_by: Some(token.signed_by), choice };
+        Ok(self.session(
+            known,
+            Principal { key: None, name, tenant, role: token.role, other_roles: token.other_roles },
+            end,
+            None,
+        ))
     }
 
     fn session(
@@ -262,15 +265,6 @@ impl Authentication {
     }
 }
 
-// === impl Peer ===
-
-impl Peer {
-    /// Whoever is at this address.
-    pub fn new(address: Option<SocketAddr>) -> Self {
-        Self { address, last: Mutex::default() }
-    }
-}
-
 // === impl AuthError ===
 
 impl AuthError {
@@ -288,7 +282,7 @@ impl AuthError {
             AuthError::Ended | AuthError::EndedMeanwhile => "ended_key",
             AuthError::BadToken(_) => "bad_token",
             AuthError::NotYet => "not_ready",
-            AuthError::UndeclaredEndpoint | AuthError::Denied(_) => "permission",
+            AuthError::UndeclaredEndpoint | AuthError::Denied(_) | AuthError::NotClusterWide => "permission",
             AuthError::OtherTenant => "tenant",
             AuthError::TooFast(_) => "limit",
         }
@@ -299,10 +293,15 @@ impl Failure for AuthError {
     fn kind(&self) -> Kind {
         match self {
             AuthError::NoKey | AuthError::BadKey(_) | AuthError::Unknown | AuthError::Ended => Kind::Unauthenticated,
-            AuthError::BadToken(BadToken::Role | BadToken::Reach | BadToken::Tenant) => Kind::Forbidden,
+            AuthError::BadToken(
+                BadToken::Role | BadToken::Reach | BadToken::Tenant | BadToken::NoTenant | BadToken::SeveralTenants,
+            ) => Kind::Forbidden,
             AuthError::BadToken(BadToken::NotYet) | AuthError::NotYet | AuthError::EndedMeanwhile => Kind::Unavailable,
             AuthError::BadToken(_) => Kind::Unauthenticated,
-            AuthError::UndeclaredEndpoint | AuthError::Denied(_) | AuthError::OtherTenant => Kind::Forbidden,
+            AuthError::UndeclaredEndpoint
+            | AuthError::Denied(_)
+            | AuthError::OtherTenant
+            | AuthError::NotClusterWide => Kind::Forbidden,
             AuthError::TooFast(_) => Kind::Exhausted,
         }
     }

@@ -28,7 +28,7 @@ pub struct Notices(Mutex<HashMap<Named, Instant>>);
 impl Notices {
     /// Names a caller, unless that was done a moment ago.
     pub fn tell(&self, known: &CatalogSnapshot, tenant: Option<&[u8]>, address: Option<SocketAddr>, why: AuthError) {
-        let tenant = crate::tenant(known, tenant).ok();
+        let tenant = crate::request::tenant(known, tenant).ok();
         let address = address.map(|address| address.ip());
         let mut named = self.0.lock();
         if named.get(&(tenant, address)).is_some_and(|at| at.elapsed() < PAUSE) {

@@ -9,6 +9,7 @@ use dnc_core::access::{Principal, Rate};
 use dnc_core::number::PhoneNumber;
 use dnc_core::tenant::DEFAULT_TENANT_ID;
 use dnc_core::verdict::CallScope;
+use dnc_meta_client::CatalogSnapshot;
 use http::HeaderValue;
 
 use super::AuthError;
@@ -50,6 +51,21 @@ pub(super) struct End {
     pub expires_ms: Option<u64>,
     /// What a token is signed with; gone when that is not known any more.
     pub signed_by: Option<Weak<PublicKey>>,
+    /// For a token that does not have exactly one tenant: the session is reused only while this stays the same.
+    pub choice: Option<TenantChoice>,
+}
+
+/// What the choice of a token's tenant depends on.
+#[derive(PartialEq, Eq)]
+pub(super) struct TenantChoice {
+    tenants: usize,
+    named: Option<Box<[u8]>>,
+}
+
+impl TenantChoice {
+    pub fn new(known: &CatalogSnapshot, named: Option<&[u8]>) -> Self {
+        Self { tenants: known.catalog.tenants.len(), named: named.map(Box::from) }
+    }
 }
 
 // === impl Session ===
@@ -74,7 +90,7 @@ impl Session {
     }
 
     pub(super) fn check_end(&self) -> Result<(), AuthError> {
-        let End { expires_ms, signed_by } = &self.seen.end;
+        let End { expires_ms, signed_by, .. } = &self.seen.end;
         let is_over = expires_ms.is_some_and(|end| end <= now_ms())
             || signed_by.as_ref().is_some_and(|key| key.strong_count() == 0);
         if is_over { Err(AuthError::Ended) } else { Ok(()) }
@@ -146,7 +162,7 @@ impl Session {
             if let Err(why) = self.recheck() {
                 return why;
             }
-            let End { expires_ms, signed_by } = &self.seen.end;
+            let End { expires_ms, signed_by, .. } = &self.seen.end;
             let left = expires_ms.map(|end| Duration::from_millis(end.saturating_sub(now_ms())));
             let left = if signed_by.is_some() { left.map(|left| left.min(SIGNED)) } else { left };
             tokio::select! {

@@ -76,11 +76,11 @@ impl Model {
             }
             Step::Answer(bytes) => {
                 self.next += 2;
-                let mut ours = Ours::new(Method::Check, CallMetadata::default());
+                let mut ours = Ours::new(Method::Check, CallMetadata::default()).expect("a buffer");
                 ours.hear(stream, &[0; 5], true);
                 self.streams.ours.insert(stream, ours);
                 let own = v1::CheckResponse { correlation_id: "x".repeat(bytes), ..v1::CheckResponse::default() };
-                let told = EncodedReply { request_id: "r".into(), body: EncodedReply::body(&own) };
+                let told = EncodedReply { request_id: "r".into(), tenant: None, body: EncodedReply::body(&own) };
                 self.expected.insert(stream, (told.body.len(), true));
                 self.outgoing.answer(Answer { stream, told: Ok(told), _permit: None }, &mut self.streams);
             }

@@ -219,8 +219,13 @@ impl Judge for Later {
         let now = Arc::clone(&self.0);
         let answers = async move {
             now.acquire().await.expect("open").forget();
-            let told =
-                || Ok(EncodedReply { request_id: "r".into(), body: EncodedReply::body(&v1::CheckResponse::default()) });
+            let told = || {
+                Ok(EncodedReply {
+                    request_id: "r".into(),
+                    tenant: None,
+                    body: EncodedReply::body(&v1::CheckResponse::default()),
+                })
+            };
             calls.into_iter().map(|call| Answer { stream: call.stream, told: told(), _permit: None }).collect()
         };
         futures::stream::once(answers).boxed()

@@ -78,6 +78,7 @@ fn suppressions(answer: BulkAnswer) -> v1::BulkSuppressionsResponse {
     v1::BulkSuppressionsResponse {
         request_id: answer.request.to_string(),
         results: answer.items.into_iter().map(result).collect(),
+        notes: answer.notes.into_iter().map(Into::into).collect(),
     }
 }
 

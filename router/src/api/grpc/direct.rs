@@ -13,6 +13,7 @@ use futures::stream::{BoxStream, FuturesUnordered};
 use tonic::Status;
 
 use super::{check, packed};
+use crate::api::admitted::name_tenant;
 use crate::grpc_status::{named_error, status};
 
 /// The endpoint of each [`Method`], looked up once.
@@ -62,8 +63,15 @@ impl ShortcutHandler {
             let failed = |why: Status, request_id: &str| Err(Box::new(named_error(why, request_id)));
             let told = match (&admitted, request) {
                 (Ok(ticket), Ok(request)) => match respond(ticket, request).await {
-                    Ok(body) => Ok(EncodedReply { request_id, body }),
-                    Err(why) => failed(status(&why), &request_id),
+                    Ok(body) => {
+                        let tenant = ticket.tenant_name().map(|(name, is_defaulted)| (name.clone(), is_defaulted));
+                        Ok(EncodedReply { request_id, tenant, body })
+                    }
+                    Err(why) => {
+                        let mut status = status(&why);
+                        name_tenant(ticket, status.metadata_mut().as_mut());
+                        failed(status, &request_id)
+                    }
                 },
                 (Ok(_), Err(why)) => failed(status(&why), &request_id),
                 (Err(why), _) => failed(status(why), &request_id),

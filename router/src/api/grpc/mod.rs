@@ -9,6 +9,7 @@ mod bulk;
 mod check;
 mod direct;
 mod gate;
+mod guard;
 mod packed;
 mod services;
 mod stream;
@@ -18,12 +19,11 @@ use dnc_proto::{REQUEST_ID_KEY, TENANT_KEY};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
-use dnc_core::ids::TenantId;
-use dnc_core::privacy::{log_key, masked};
 use dnc_meta_client::trace::{Parent, TRACEPARENT};
 use dnc_pipeline::{Api, AuthError, Peer, Rejection, RequestHead, Ticket, bearer};
-use dnc_proto::endpoint::{self, Weight};
+use dnc_proto::endpoint::{self, NO_HANDLER, Weight};
 use dnc_proto::served::check_service_server::{self, CheckServiceServer};
 use dnc_proto::v1;
 use futures::FutureExt;
@@ -33,18 +33,17 @@ use hyper::body::{Bytes, Frame, Incoming};
 use hyper::{Request, Response};
 use tonic::Status;
 use tonic::body::Body;
-use tonic::metadata::MetadataMap;
 use tonic::service::Routes;
 use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
 use tower::Service;
 
 pub use self::direct::ShortcutHandler;
-use super::admitted::{AdmittedBody, attach};
+use self::guard::GuardedBody;
+use super::admitted::{AdmittedBody, name_tenant};
 use super::heavy;
 use super::state::State;
-use crate::caller;
-use crate::grpc_status::{name, status};
+use crate::grpc_status::status;
 
 /// Largest request, bytes: a bulk of the most numbers with the longest ids, or a piece of an import.
 const MAX_REQUEST_BYTES: usize = 16 << 20;
@@ -85,7 +84,7 @@ impl Services {
     }
 
     /// Has the pipeline admit a request, and runs its handler.
-    async fn respond(mut self, mut request: Request<Incoming>, request_id: &str) -> Result<Response<Body>, Rejection> {
+    async fn respond(mut self, request: Request<Incoming>, request_id: &str) -> Result<Response<Body>, Rejection> {
         let (path, headers) = (request.uri().path(), request.headers());
         let text = |name: &str| headers.get(name).map(HeaderValue::as_bytes);
         let check_method =
@@ -100,22 +99,28 @@ impl Services {
             credential: text(header::AUTHORIZATION.as_str()).map(bearer),
             tenant: text(TENANT_KEY),
             request_id,
-            timeout: caller::grpc_timeout(headers).filter(|_| !is_stream),
+            timeout: timeout(headers).filter(|_| !is_stream),
         })?;
-        attach(&ticket, &mut request);
+        let guarded = |body| GuardedBody::new(body, ticket.clone(), endpoint.unwrap_or(&NO_HANDLER));
+        let mut request = request.map(guarded);
+        request.extensions_mut().insert(ticket.clone());
         let handler = parent.clone().around(async {
             let Ok(response) = if is_stream {
                 Ok(stream::serve(&self.state, &ticket, request, parent))
             } else if is_check {
                 self.checks.call(request).await
             } else if endpoint.is_some_and(|endpoint| endpoint.weight == Weight::Heavy) {
-                heavy::answer(self.others.call(request)).await.map(|response| response.map(Body::new))
+                ticket
+                    .take_turns(heavy::answer(self.others.call(request)))
+                    .await
+                    .map(|response| response.map(Body::new))
             } else {
                 self.others.call(request).await
             };
             response
         });
-        let response = ticket.run(handler).await?;
+        let mut response = ticket.run(handler).await?;
+        name_tenant(&ticket, response.headers_mut());
         Ok(response.map(|body| Body::new(AdmittedBody::new(body, ticket, key_ended))))
     }
 }
@@ -153,6 +158,11 @@ fn key_ended(why: AuthError) -> Result<Frame<Bytes>, Status> {
     Ok(Frame::trailers(trailers))
 }
 
+/// The client's timeout.
+fn timeout(headers: &HeaderMap) -> Option<Duration> {
+    dnc_shortcut::parse_timeout(headers.get("grpc-timeout")?.to_str().ok()?)
+}
+
 /// A request's ticket and message.
 fn admitted<M>(request: tonic::Request<M>) -> (Ticket, M) {
     let (_, mut extensions, message) = request.into_parts();
@@ -166,23 +176,4 @@ pub async fn report(reporter: &HealthReporter, ready: bool) {
     for service in [""].iter().chain(dnc_proto::endpoint::SERVICES) {
         reporter.set_service_status(service, status).await;
     }
-}
-
-/// The tenant that a call names in its metadata.
-#[allow(clippy::result_large_err)] // tonic's own error type.
-fn tenant(state: &State, metadata: &MetadataMap) -> Result<TenantId, Status> {
-    let given = metadata.get(TENANT_KEY).map(|name| name.as_bytes());
-    caller::tenant(&state.cluster.known(), given).map_err(|why| status(&why))
-}
-
-/// A request's id as spans show it: with the numbers that it may hold named by the cluster's key.
-fn shown_id(state: &State, request_id: &str) -> String {
-    masked(request_id, log_key(&state.cluster.known().catalog)).into_owned()
-}
-
-/// An answer that names its request.
-fn named<T>(message: T, request_id: &str) -> tonic::Response<T> {
-    let mut response = tonic::Response::new(message);
-    name(response.metadata_mut(), request_id);
-    response
 }

@@ -1,5 +1,6 @@
 //! The gRPC services, generated from the .proto files by `proto/codegen/grpc.rs`.
 
+use dnc_core::privacy::{log_key, masked};
 use dnc_proto::status::with_failure;
 use dnc_proto::v1;
 use futures::stream::BoxStream;
@@ -7,10 +8,9 @@ use tonic::{Request, Status};
 use tracing::Instrument;
 
 use super::gate::gate;
-use super::{MAX_REQUEST_BYTES, named, shown_id, status, tenant};
+use super::{MAX_REQUEST_BYTES, admitted, status, timeout};
 use crate::api::operations::{Call, Error};
 use crate::api::state::State;
-use crate::caller::{grpc_request_id, grpc_timeout};
 
 /// The messages of a server stream.
 pub type Responses<T> = BoxStream<'static, Result<T, Status>>;
@@ -20,11 +20,17 @@ struct Service(State);
 dnc_proto::grpc_services!();
 
 impl Service {
-    /// The call that a request makes, and its request id.
-    fn begin<M>(&self, request: &Request<M>) -> (Call, String) {
-        let (session, metadata) = (request.extensions().get().cloned(), request.metadata());
-        (Call { state: self.0.clone(), session, timeout: grpc_timeout(metadata.as_ref()) }, grpc_request_id(metadata))
+    /// The call that a request makes, and its message.
+    fn begin<M>(&self, request: Request<M>) -> (Call, M) {
+        let timeout = timeout(request.metadata().as_ref());
+        let (ticket, message) = admitted(request);
+        (Call { state: self.0.clone(), ticket, timeout }, message)
     }
+}
+
+/// A request's id for spans, with any phone number in it masked.
+fn shown_id(call: &Call) -> String {
+    masked(call.ticket.request_id(), log_key(&call.cluster.known().catalog)).into_owned()
 }
 
 impl From<Error> for Status {

@@ -26,7 +26,7 @@ const EVENTS: usize = 64;
 
 impl Call {
     pub async fn subscribe(&self, tenant: TenantId, request: v1::SubscribeRequest) -> Result<Responses<v1::Event>> {
-        let subscriber = Subscriber::new(self, tenant, (&self.principal()?, self.session.clone()), "grpc")?;
+        let subscriber = Subscriber::new(self, tenant, "grpc")?;
         Ok(subscriber.stream(&request).await?.map(v1::Event::from).map(Ok).boxed())
     }
 
@@ -80,17 +80,17 @@ impl Call {
     }
 
     pub async fn create_backup(&self, request: v1::CreateBackupRequest) -> Result<Responses<v1::BackupEvent>> {
-        let backups = self.backups.clone();
+        let backups = self.backups_at(&request.place)?;
         Ok(backup_events(async move |progress| backups.create(&request.place, &progress).await))
     }
 
     pub async fn verify_backup(&self, request: v1::VerifyBackupRequest) -> Result<Responses<v1::BackupEvent>> {
-        let backups = self.backups.clone();
+        let backups = self.backups_at(&request.place)?;
         Ok(backup_events(async move |progress| backups.verify(&request.place, &request.name, &progress).await))
     }
 
     pub async fn restore_backup(&self, request: v1::RestoreBackupRequest) -> Result<Responses<v1::BackupEvent>> {
-        let (backups, v1::RestoreBackupRequest { place, name, confirm }) = (self.backups.clone(), request);
+        let (backups, v1::RestoreBackupRequest { place, name, confirm }) = (self.backups_at(&request.place)?, request);
         Ok(backup_events(async move |progress| backups.restore(&place, &name, confirm, &progress).await))
     }
 }

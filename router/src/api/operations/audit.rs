@@ -39,14 +39,6 @@ impl Call {
         Ok(self.audit.erase(tenant, request).await?)
     }
 
-    pub async fn set_audit_policy(
-        &self,
-        tenant: TenantId,
-        request: v1::SetAuditPolicyRequest,
-    ) -> Result<v1::AuditPolicy> {
-        Ok(self.audit.set_policy(tenant, request).await?)
-    }
-
     pub async fn close_audit(&self, tenant: TenantId, _: v1::CloseAuditRequest) -> Result<v1::AuditStatus> {
         Ok(self.audit.close(tenant).await?)
     }

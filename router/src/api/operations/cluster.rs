@@ -81,8 +81,14 @@ impl Call {
         Ok(self.operators.hold_level(request).await?)
     }
 
+    /// The backup service, if the client may use this location.
+    pub fn backups_at(&self, place: &str) -> Result<dnc_admin::backup::Backups> {
+        self.backups.authorize(&self.principal()?, place)?;
+        Ok(self.backups.clone())
+    }
+
     pub async fn list_backups(&self, request: v1::ListBackupsRequest) -> Result<v1::BackupList> {
-        Ok(self.backups.list(&request.place).await?)
+        Ok(self.backups_at(&request.place)?.list(&request.place).await?)
     }
 
     pub async fn confirm_restore(&self, _: v1::ConfirmRestoreRequest) -> Result<v1::RestoreConfirmed> {

@@ -8,6 +8,7 @@ mod cluster;
 mod optouts;
 mod registries;
 mod reports;
+mod settings;
 mod syncs;
 mod tenants;
 
@@ -16,11 +17,12 @@ use std::time::Duration;
 
 use dnc_core::access::Principal;
 use dnc_core::failure::{Failure, Invalid, Kind};
+use dnc_core::ids::TenantId;
 use dnc_lists::import;
 use dnc_proto::v1;
 
 use super::state::State;
-use dnc_pipeline::Session;
+use dnc_pipeline::Ticket;
 
 /// The result of an operation.
 pub type Result<T> = std::result::Result<T, Error>;
@@ -29,8 +31,8 @@ pub type Result<T> = std::result::Result<T, Error>;
 pub struct Call {
     /// The services.
     pub state: State,
-    /// The client's key, if it sent a valid one.
-    pub session: Option<Session>,
+    /// The request's admission.
+    pub ticket: Ticket,
     /// How long the client waits, if it said so.
     pub timeout: Option<Duration>,
 }
@@ -53,7 +55,21 @@ pub struct Details {
 impl Call {
     /// The client's identity and role.
     pub fn principal(&self) -> Result<Principal> {
-        Ok(self.pipeline.principal(self.session.as_ref())?)
+        Ok(self.ticket.principal()?)
+    }
+
+    /// The request's tenant.
+    pub fn tenant(&self) -> Result<TenantId> {
+        Ok(self.ticket.tenant()?)
+    }
+
+    /// The same for a request that may concern all tenants. If it does, it needs a cluster-wide key.
+    pub fn tenant_or_all(&self, is_cluster_wide: bool) -> Result<TenantId> {
+        if !is_cluster_wide {
+            return self.tenant();
+        }
+        self.ticket.check_cluster_wide()?;
+        Ok(self.ticket.tenant_or_default()?)
     }
 }
 
@@ -97,6 +113,7 @@ macro_rules! from_failures {
 from_failures!(
     Invalid,
     dnc_pipeline::AuthError,
+    dnc_pipeline::TenantError,
     dnc_admin::backup::Error,
     dnc_admin::keys::Error,
     dnc_admin::operate::Error,

@@ -56,7 +56,23 @@ impl Call {
         tenant: TenantId,
         request: v1::RevokeExemptionRequest,
     ) -> Result<v1::RevokeExemptionResponse> {
-        Ok(self.exemptions.revoke(tenant, request).await?.into())
+        let revoked = self.exemptions.revoke(tenant, request).await?;
+        let mut notes = Vec::new();
+        if revoked.revoked == 0 && self.principal()?.tenant.is_none() {
+            let own = self.tenants.find(tenant)?;
+            let others = self
+                .exemptions
+                .exempt_tenants(revoked.number)
+                .await
+                .into_iter()
+                .filter(|name| *name != own.tenant().name);
+            notes.extend(
+                others.map(|name| {
+                    format!("tenant {name} has an exemption for this number; to revoke it, name that tenant")
+                }),
+            );
+        }
+        Ok(v1::RevokeExemptionResponse { notes, ..revoked.into() })
     }
 
     pub async fn list_exemptions(
@@ -96,6 +112,9 @@ impl Call {
         tenant: TenantId,
         request: v1::RemoveRuleRequest,
     ) -> Result<v1::RemoveRuleResponse> {
+        if self.rules.get(tenant, &request.id).await?.1.tenant.is_none() {
+            self.ticket.check_cluster_wide()?;
+        }
         let rule = self.rules.remove(tenant, &request.id).await?;
         Ok(v1::RemoveRuleResponse { rule: Some(catalog::rule(&self.cluster.known().catalog, &rule)) })
     }

@@ -22,7 +22,12 @@ impl Call {
     }
 
     pub async fn retire_registry(&self, request: v1::RetireRegistryRequest) -> Result<v1::Registry> {
-        Ok(message(&self.registries.retire(&request.registry).await?))
+        let before = message(&self.registries.get(&request.registry).await?);
+        let mut retired = message(&self.registries.retire(&request.registry).await?);
+        if before.state != retired.state && before.numbers > 0 {
+            retired.notes.insert(0, format!("{} numbers are no longer listed by {}", before.numbers, before.name));
+        }
+        Ok(retired)
     }
 
     pub async fn list_registries(&self, _: v1::ListRegistriesRequest) -> Result<v1::ListRegistriesResponse> {

@@ -9,7 +9,7 @@ use crate::api::catalog;
 
 impl Call {
     pub async fn create_tenant(&self, request: v1::CreateTenantRequest) -> Result<v1::Tenant> {
-        Ok(message(&self.tenants.create(request).await?))
+        Ok(message(&self.tenants.create(&self.principal()?, request).await?))
     }
 
     pub async fn get_tenant(&self, request: v1::GetTenantRequest) -> Result<v1::Tenant> {
@@ -21,15 +21,11 @@ impl Call {
     }
 
     pub async fn update_tenant(&self, request: v1::UpdateTenantRequest) -> Result<v1::Tenant> {
-        Ok(message(&self.tenants.update(request).await?))
+        Ok(message(&self.tenants.update(&self.principal()?, request).await?))
     }
 
     pub async fn get_rollout(&self, tenant: TenantId, request: v1::GetRolloutRequest) -> Result<v1::Rollout> {
         Ok(self.rollouts.show(tenant, request).await?)
-    }
-
-    pub async fn set_rollout(&self, tenant: TenantId, request: v1::SetRolloutRequest) -> Result<v1::RegistryStage> {
-        Ok(self.rollouts.set(tenant, request).await?)
     }
 
     pub async fn create_key(&self, tenant: TenantId, request: v1::CreateKeyRequest) -> Result<v1::CreatedKey> {

@@ -14,7 +14,7 @@ use utoipa_axum::routes;
 
 use super::openapi::{PhoneText, TenantHeader};
 use super::problem::{Problem, parameter_problem};
-use super::read::{By, NamePath, Params, Tenant};
+use super::read::{NamePath, Params, Tenant};
 use crate::api::operations::Call;
 use crate::api::state::State;
 
@@ -125,12 +125,16 @@ async fn prove(
 async fn export(
     Shared(state): Shared<State>,
     Tenant(tenant): Tenant,
-    By(by): By,
+    call: Call,
     Params(params): Params<ExportParams>,
 ) -> Result<Response, Problem> {
     let ExportParams { phone_number, from, until, call_id, verdict, kind, cluster, format } = params;
     let filter = v1::AuditFilter { phone_number, from, until, call_id, verdict, kind, cluster };
     let format: Format = format.parse().map_err(|why: Invalid| Problem::field("format", &why))?;
-    let pieces = state.audit.export(Reader::of(tenant, &by), filter, format).await.map_err(Problem::in_parameters)?;
+    let pieces = state
+        .audit
+        .export(Reader::of(tenant, &call.principal().map_err(parameter_problem)?), filter, format)
+        .await
+        .map_err(Problem::in_parameters)?;
     Ok(([(CONTENT_TYPE, format.media_type())], HttpBody::from_stream(pieces)).into_response())
 }

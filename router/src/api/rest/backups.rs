@@ -1,7 +1,6 @@
 //! Backups over REST. Each call answers when it is done, which takes as long as it takes; a caller that leaves ends it.
 
 use axum::Json;
-use axum::extract::State as Shared;
 use dnc_admin::backup::{Error, Progress};
 use dnc_cluster::actor;
 use dnc_proto::v1;
@@ -12,7 +11,7 @@ use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::problem::Problem;
+use super::problem::{Problem, parameter_problem};
 use super::read::{Body, Params};
 use crate::api::operations::Call;
 use crate::api::state::State;
@@ -60,11 +59,9 @@ pub async fn list(
         (status = 409, description = "The place does not take it, or the cluster is being restored.")
     )
 )]
-pub async fn create(
-    Shared(state): Shared<State>,
-    Body(asked): Body<v1::CreateBackupRequest>,
-) -> Result<Json<v1::BackupResult>, Problem> {
-    untold(async move |progress: Progress| state.backups.create(&asked.place, &progress).await).await
+pub async fn create(call: Call, Body(asked): Body<v1::CreateBackupRequest>) -> Result<Json<v1::BackupResult>, Problem> {
+    let backups = call.backups_at(&asked.place).map_err(parameter_problem)?;
+    untold(async move |progress: Progress| backups.create(&asked.place, &progress).await).await
 }
 
 /// Reads a backup and compares it with its checksums.
@@ -80,11 +77,9 @@ pub async fn create(
         (status = 409, description = "It is not complete, or damaged; the file is named.")
     )
 )]
-pub async fn verify(
-    Shared(state): Shared<State>,
-    Body(asked): Body<v1::VerifyBackupRequest>,
-) -> Result<Json<v1::BackupResult>, Problem> {
-    untold(async move |progress: Progress| state.backups.verify(&asked.place, &asked.name, &progress).await).await
+pub async fn verify(call: Call, Body(asked): Body<v1::VerifyBackupRequest>) -> Result<Json<v1::BackupResult>, Problem> {
+    let backups = call.backups_at(&asked.place).map_err(parameter_problem)?;
+    untold(async move |progress: Progress| backups.verify(&asked.place, &asked.name, &progress).await).await
 }
 
 /// Restores a backup into a newly founded cluster. No check is CLEAR until all of it is there, and it is confirmed that later
@@ -102,13 +97,12 @@ pub async fn verify(
     )
 )]
 pub async fn restore(
-    Shared(state): Shared<State>,
+    call: Call,
     Body(asked): Body<v1::RestoreBackupRequest>,
 ) -> Result<Json<v1::BackupResult>, Problem> {
-    untold(async move |progress: Progress| {
-        state.backups.restore(&asked.place, &asked.name, asked.confirm, &progress).await
-    })
-    .await
+    let backups = call.backups_at(&asked.place).map_err(parameter_problem)?;
+    untold(async move |progress: Progress| backups.restore(&asked.place, &asked.name, asked.confirm, &progress).await)
+        .await
 }
 
 /// Does it apart from the request, so that it ends in order when the caller leaves; nobody is told how far it is.

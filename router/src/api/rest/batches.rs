@@ -1,7 +1,7 @@
 //! Bulk writes of opt-outs and exemptions, with their REST responses.
 
 use axum::Json;
-use axum::extract::{DefaultBodyLimit, State as Shared};
+use axum::extract::State as Shared;
 use axum::http::StatusCode;
 use dnc_core::failure::Invalid;
 use dnc_optouts::suppress::{BulkAnswer, BulkItem, Error, Outcome};
@@ -15,7 +15,7 @@ use utoipa_axum::routes;
 
 use super::openapi::{KeyHeader, TenantHeader};
 use super::problem::Problem;
-use super::read::{LargeBody, MAX_LARGE_BODY, Tenant};
+use super::read::{Body, Tenant};
 use super::write_id::WriteId;
 use crate::api::state::State;
 
@@ -34,6 +34,9 @@ pub struct BulkShown {
     unknown: u64,
     /// One for each item, in the order of the request.
     results: Vec<ItemShown>,
+    /// Warnings about the scopes of added entries.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    notes: Vec<&'static str>,
 }
 
 /// What became of one item.
@@ -75,12 +78,7 @@ enum Of {
 
 /// The routes.
 pub fn routes() -> OpenApiRouter<State> {
-    OpenApiRouter::new()
-        .routes(routes!(add))
-        .routes(routes!(remove))
-        .routes(routes!(grant))
-        .routes(routes!(revoke))
-        .layer(DefaultBodyLimit::max(MAX_LARGE_BODY))
+    OpenApiRouter::new().routes(routes!(add)).routes(routes!(remove)).routes(routes!(grant)).routes(routes!(revoke))
 }
 
 /// Lists many numbers.
@@ -100,7 +98,7 @@ pub async fn add(
     Shared(state): Shared<State>,
     Tenant(tenant): Tenant,
     id: WriteId,
-    LargeBody(mut body): LargeBody<BulkAddSuppressionsRequest>,
+    Body(mut body): Body<BulkAddSuppressionsRequest>,
 ) -> Result<(StatusCode, Json<BulkShown>), Problem> {
     body.request_id = id.named(&body.request_id).map_err(Problem::in_body)?;
     shown(state.suppressions.add_bulk(tenant, body), Of::Additions).await
@@ -123,7 +121,7 @@ pub async fn remove(
     Shared(state): Shared<State>,
     Tenant(tenant): Tenant,
     id: WriteId,
-    LargeBody(mut body): LargeBody<BulkRemoveSuppressionsRequest>,
+    Body(mut body): Body<BulkRemoveSuppressionsRequest>,
 ) -> Result<(StatusCode, Json<BulkShown>), Problem> {
     body.request_id = id.named(&body.request_id).map_err(Problem::in_body)?;
     shown(state.suppressions.remove_bulk(tenant, body), Of::Removals).await
@@ -149,7 +147,7 @@ pub async fn grant(
     Shared(state): Shared<State>,
     Tenant(tenant): Tenant,
     id: WriteId,
-    LargeBody(mut body): LargeBody<BulkGrantExemptionsRequest>,
+    Body(mut body): Body<BulkGrantExemptionsRequest>,
 ) -> Result<(StatusCode, Json<BulkShown>), Problem> {
     body.request_id = id.named(&body.request_id).map_err(Problem::in_body)?;
     shown(state.exemptions.grant_bulk(tenant, body), Of::Exemptions).await
@@ -172,7 +170,7 @@ pub async fn revoke(
     Shared(state): Shared<State>,
     Tenant(tenant): Tenant,
     id: WriteId,
-    LargeBody(mut body): LargeBody<BulkRevokeExemptionsRequest>,
+    Body(mut body): Body<BulkRevokeExemptionsRequest>,
 ) -> Result<(StatusCode, Json<BulkShown>), Problem> {
     body.request_id = id.named(&body.request_id).map_err(Problem::in_body)?;
     shown(state.exemptions.revoke_bulk(tenant, body), Of::Exemptions).await
@@ -205,6 +203,7 @@ fn answer(done: &BulkAnswer, of: Of) -> (StatusCode, Json<BulkShown>) {
         not_done: 0,
         unknown: 0,
         results: Vec::with_capacity(done.items.len()),
+        notes: done.notes.iter().copied().collect(),
     };
     for (position, item) in done.items.iter().enumerate() {
         let (outcome, error) = match &item.outcome {

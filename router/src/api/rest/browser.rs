@@ -11,7 +11,7 @@ use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, Uri, header};
 use dnc_meta_client::trace::TRACEPARENT;
 use dnc_pipeline::Mode;
-use dnc_proto::{API_KEY, REQUEST_ID_KEY, RETRY_AFTER_MS, TENANT_KEY};
+use dnc_proto::{API_KEY, REQUEST_ID_KEY, RETRY_AFTER_MS, TENANT_DEFAULTED_KEY, TENANT_KEY};
 use tower_http::cors::{AllowOrigin, CorsLayer};
 
 use super::write_id::IDEMPOTENCY_KEY;
@@ -38,7 +38,8 @@ pub fn with_cors(app: Router, allowed: &[Origin]) -> Router {
         .allow_methods([Method::GET, Method::POST, Method::PUT, Method::PATCH, Method::DELETE])
         .allow_headers(named.into_iter().chain([header::CONTENT_TYPE, header::AUTHORIZATION]).collect::<Vec<_>>())
         .expose_headers(
-            [REQUEST_ID_KEY, RETRY_AFTER_MS, "retry-after", super::check::VERDICT].map(HeaderName::from_static),
+            [REQUEST_ID_KEY, RETRY_AFTER_MS, "retry-after", super::check::VERDICT, TENANT_KEY, TENANT_DEFAULTED_KEY]
+                .map(HeaderName::from_static),
         );
     app.layer(cors)
 }

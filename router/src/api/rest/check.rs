@@ -24,7 +24,7 @@ use crate::api::state::State;
 pub const VERDICT: &str = "dnc-verdict";
 
 /// Parameters of a check by path.
-#[derive(Deserialize, IntoParams)]
+#[derive(Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct CheckParams {
@@ -127,7 +127,12 @@ async fn one_by_path(
     PhonePath(phone): PhonePath,
     Params(params): Params<CheckParams>,
 ) -> Result<Response, Problem> {
-    check(ticket.context(params.into()).map_err(Problem::in_parameters)?, &phone, "phone").await
+    by_path(&ticket, &phone, params).await
+}
+
+/// The response to a check by path.
+pub async fn by_path(ticket: &Ticket, phone: &str, params: CheckParams) -> Result<Response, Problem> {
+    check(ticket.context(params.into()).map_err(Problem::in_parameters)?, phone, "phone").await
 }
 
 /// Checks one number.
@@ -182,12 +187,17 @@ async fn pass(
     PhonePath(phone): PhonePath,
     Params(params): Params<CheckParams>,
 ) -> Result<Response, Problem> {
+    gate(&ticket, &phone, params).await
+}
+
+/// The response of the gate.
+pub async fn gate(ticket: &Ticket, phone: &str, params: CheckParams) -> Result<Response, Problem> {
     let context = ticket.context(params.into()).map_err(Problem::in_parameters)?;
-    let number = PhoneNumber::parse(&phone).map_err(|why| Problem::call_stopped(invalid_number(why).message))?;
+    let number = PhoneNumber::parse(phone).map_err(|why| Problem::call_stopped(invalid_number(why).message))?;
     let GateDecision { passes, answer } = context.gate(number).await.map_err(Problem::in_parameters)?;
     let judgement = answer.judged.judgement();
     let mut response = match passes {
-        true => StatusCode::NO_CONTENT.into_response(),
+        true => (StatusCode::NO_CONTENT, with_headers(Default::default())).into_response(),
         false => {
             Problem::call_stopped(format!("{}: {}", judgement.verdict, judgement.grounds().join(", "))).into_response()
         }
@@ -210,8 +220,15 @@ async fn check(context: RequestContext, text: &str, pointer: &str) -> Result<Res
     Ok(json(body))
 }
 
+/// A response with room for all the headers that it will get.
+fn with_headers(body: axum::body::Body) -> Response {
+    let mut response = Response::new(body);
+    response.headers_mut().reserve(12);
+    response
+}
+
 fn json(body: Vec<u8>) -> Response {
-    let mut response = Response::new(body.into());
+    let mut response = with_headers(body.into());
     response.headers_mut().insert(CONTENT_TYPE, const { HeaderValue::from_static("application/json") });
     response
 }

@@ -16,7 +16,6 @@ use sha2::{Digest, Sha256};
 use tokio::time::{Duration, Instant};
 
 use super::problem::Problem;
-use super::read::MAX_LARGE_BODY;
 use super::write_id::{IDEMPOTENCY_KEY, WriteId};
 use crate::api::state::State;
 
@@ -60,12 +59,12 @@ async fn claimed(state: &State, request: Request) -> Result<(Request, Option<Cla
         return Ok((Request::from_parts(parts, body), None));
     };
     let path = parts.uri.path();
-    let (is_bulk, by_operator) = (path.contains("/bulk"), path.starts_with(OPERATORS));
+    let by_operator = path.starts_with(OPERATORS);
     // Nobody is called because the shard of the key is away: that of the number knows a repeated opt-out by itself.
     let is_opt_out = parts.method == Method::POST && OPT_OUTS.contains(&path);
     let goes_on = by_operator || is_opt_out;
-    let max = if is_bulk { MAX_LARGE_BODY } else { state.options.max_body_bytes };
-    let body = to_bytes(body, max).await.map_err(|_| Problem::too_large(max))?;
+    // The frame has read it, within its limit.
+    let body = to_bytes(body, usize::MAX).await.map_err(|_| Problem::malformed("the body could not be read"))?;
 
     let known = state.cluster.known();
     if !can_answer(&known.catalog) {

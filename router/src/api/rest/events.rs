@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 
 use axum::body::Body;
-use axum::extract::{RawQuery, State as Shared};
+use axum::extract::RawQuery;
 use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
 use dnc_proto::v1;
@@ -12,8 +12,9 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::openapi::TenantHeader;
-use super::problem::Problem;
-use super::read::{Authenticated, By, Tenant};
+use super::problem::{Problem, parameter_problem};
+use super::read::Tenant;
+use crate::api::operations::Call;
 use crate::api::state::State;
 use crate::api::subscriber::Subscriber;
 
@@ -62,10 +63,8 @@ fn read(query: &str) -> Option<v1::SubscribeRequest> {
     )
 )]
 async fn subscribe(
-    Shared(state): Shared<State>,
+    call: Call,
     Tenant(tenant): Tenant,
-    By(by): By,
-    Authenticated(session): Authenticated,
     RawQuery(query): RawQuery,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
@@ -75,8 +74,8 @@ async fn subscribe(
     if let Some(last) = headers.get("last-event-id").filter(|last| !last.is_empty()) {
         asked.cursor = String::from_utf8_lossy(last.as_bytes()).into();
     }
-    let subscribed = async { Subscriber::new(&state, tenant, (&by, session), "sse")?.stream(&asked).await };
-    let messages = subscribed.await.map_err(Problem::in_parameters)?;
+    let subscriber = Subscriber::new(&call, tenant, "sse").map_err(parameter_problem)?;
+    let messages = subscriber.stream(&asked).await.map_err(Problem::in_parameters)?;
     // Without an `event` line, so that `onmessage` has them all.
     let lines =
         messages.map(|message| Ok::<_, Infallible>(format!("id: {}\ndata: {}\n\n", message.cursor, message.json())));

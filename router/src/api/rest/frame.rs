@@ -1,4 +1,4 @@
-//! The one middleware around every REST request: id, span, browser rules, admission, and the form of errors.
+//! What happens around every REST request: id, span, browser rules, admission, reading the body, and the form of errors.
 //!
 //! It is a single function because each layer of a router costs a request several allocations.
 
@@ -12,39 +12,68 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use dnc_core::privacy::{log_key, masked};
 use dnc_meta_client::trace::{Parent, TRACEPARENT};
-use dnc_pipeline::{Api, Mode, Peer, RequestHead, bearer};
-use dnc_proto::endpoint::{self, Access, Endpoint, Weight};
+use dnc_pipeline::{Api, Mode, Peer, RequestHead, Ticket, bearer};
+use dnc_proto::endpoint::{self, Endpoint, NO_HANDLER, Weight};
 use dnc_proto::{API_KEY, REQUEST_ID_KEY, TENANT_KEY};
 use futures::FutureExt;
 use tracing::{Instrument, Span};
 
 use super::problem::{self, Problem};
-use super::{browser, socket};
-use crate::api::admitted::{AdmittedBody, attach};
+use super::{body, browser, socket};
+use crate::api::admitted::{AdmittedBody, name_tenant};
 use crate::api::heavy;
 use crate::api::state::State;
 use crate::telemetry;
 
-/// Stands in for a path without a route, which has nothing to protect, and for `OPTIONS`, which browsers send without a key.
-const NO_HANDLER: Endpoint = Endpoint { method: "", path: "", access: Access::Open, weight: Weight::Light };
-
-/// Serves one request.
-pub async fn frame(Shared(state): Shared<State>, request: Request, next: Next) -> Response {
-    let id = dnc_pipeline::request_id(request.headers().get(REQUEST_ID_KEY).map(HeaderValue::as_bytes));
+/// Serves a request that axum has routed.
+pub async fn routed(Shared(state): Shared<State>, mut request: Request, next: Next) -> Response {
     let route = request.extensions().get::<MatchedPath>().cloned();
     let route = route.as_ref().map(MatchedPath::as_str);
     let endpoint = match route {
         Some(route) if request.method() != Method::OPTIONS => endpoint::find(request.method().as_str(), route),
         _ => Some(&NO_HANDLER),
     };
-    let (route, is_check) = (route.unwrap_or_default(), endpoint.is_some_and(|it| it.weight == Weight::Check));
-    let span = span(&state, &request, route, &id, is_check);
+    if request.uri().path() == socket::PATH {
+        socket::headers_from_protocols(request.headers_mut());
+    }
+    let peer = request.extensions_mut().remove::<Arc<Peer>>().unwrap_or_default();
+    let handler = |request, ticket| run_handler(&state, endpoint.unwrap_or(&NO_HANDLER), request, ticket, next);
+    serve(&state, &peer, (route.unwrap_or_default(), endpoint), request, handler).await
+}
+
+/// Has the pipeline admit a request, runs its handler, and completes the response.
+pub async fn serve<F: Future<Output = Response>>(
+    state: &State,
+    peer: &Peer,
+    (route, endpoint): (&str, Option<&Endpoint>),
+    request: Request,
+    handler: impl FnOnce(Request, Ticket) -> F,
+) -> Response {
+    let id = dnc_pipeline::request_id(value(&request, const { HeaderName::from_static(REQUEST_ID_KEY) }));
     let response = if browser::is_forbidden(&request, &state.options) {
         Problem::foreign_page().into_response()
     } else if endpoint.is_none() && state.options.authentication != Mode::Off {
         ([(header::ALLOW, endpoint::methods(route))], Problem::method_not_allowed()).into_response()
     } else {
-        respond(&state, endpoint, &id, request, next).instrument(span).await
+        let admitted = state.pipeline.admit(RequestHead {
+            api: Api::Rest,
+            endpoint,
+            peer,
+            credential: value(&request, const { HeaderName::from_static(API_KEY) })
+                .or_else(|| value(&request, header::AUTHORIZATION).map(bearer)),
+            tenant: value(&request, const { HeaderName::from_static(TENANT_KEY) }),
+            request_id: &id,
+            timeout: None,
+        });
+        match admitted {
+            Ok(ticket) => {
+                let span = span(state, &request, route, &id, endpoint.is_some_and(|it| it.weight == Weight::Check));
+                let mut response = handler(request, ticket.clone()).instrument(span).await;
+                name_tenant(&ticket, response.headers_mut());
+                response
+            }
+            Err(why) => Problem::of(&why).into_response(),
+        }
     };
     let mut response = problem::complete(response, &id);
     let status = response.status();
@@ -58,45 +87,39 @@ pub async fn frame(Shared(state): Shared<State>, request: Request, next: Next) -
     response
 }
 
+fn value(request: &Request, name: HeaderName) -> Option<&[u8]> {
+    request.headers().get(name).map(HeaderValue::as_bytes)
+}
+
 /// The span has the route's pattern and never the path, which can contain a number. Checks get one only at level `debug`, as in gRPC.
 fn span(state: &State, request: &Request, route: &str, id: &str, is_check: bool) -> Span {
     let id = || masked(id, log_key(&state.cluster.known().catalog));
     let method = request.method().as_str();
-    Parent::named(request.headers().get(TRACEPARENT).map(HeaderValue::as_bytes)).within(|| match is_check {
+    Parent::named(value(request, const { HeaderName::from_static(TRACEPARENT) })).within(|| match is_check {
         true => tracing::debug_span!("http", method = %method, route, request_id = &*id()),
         false => tracing::info_span!("http", method = %method, route, request_id = &*id()),
     })
 }
 
-/// Has the pipeline admit a request, and runs its handler.
-async fn respond(state: &State, endpoint: Option<&Endpoint>, id: &str, mut request: Request, next: Next) -> Response {
-    if request.uri().path() == socket::PATH {
-        socket::headers_from_protocols(request.headers_mut());
-    }
-    let peer = request.extensions_mut().remove::<Arc<Peer>>().unwrap_or_default();
-    let headers = request.headers();
-    let text = |name: HeaderName| headers.get(name).map(HeaderValue::as_bytes);
-    let admitted = state.pipeline.admit(RequestHead {
-        api: Api::Rest,
-        endpoint,
-        peer: &peer,
-        credential: text(const { HeaderName::from_static(API_KEY) })
-            .or_else(|| text(header::AUTHORIZATION).map(bearer)),
-        tenant: text(const { HeaderName::from_static(TENANT_KEY) }),
-        request_id: id,
-        timeout: None,
-    });
-    let ticket = match admitted {
-        Ok(ticket) => ticket,
-        Err(why) => return Problem::of(&why).into_response(),
+/// Reads the body and runs axum's handler, for as long as the key is valid.
+async fn run_handler(state: &State, endpoint: &Endpoint, request: Request, ticket: Ticket, next: Next) -> Response {
+    let work = async {
+        let (head, body) = request.into_parts();
+        let mut request = match body::receive(body, endpoint, &ticket, &state.options).await {
+            Ok(body) => Request::from_parts(head, body),
+            Err(problem) => return problem.into_response(),
+        };
+        request.extensions_mut().insert(ticket.clone());
+        DefaultBodyLimit::disable().apply(&mut request);
+        next.run(request).await
     };
-    attach(&ticket, &mut request);
-    DefaultBodyLimit::max(state.options.max_body_bytes).apply(&mut request);
-    let handler = match endpoint.is_some_and(|endpoint| endpoint.weight == Weight::Heavy) {
-        true => run_heavy(request, next).boxed(),
-        false => next.run(request).boxed(),
+    let work = match endpoint.weight {
+        Weight::Heavy => {
+            ticket.take_turns(heavy::answer(work.map(Ok::<_, Infallible>))).map(|Ok(it)| it.map(Body::new)).boxed()
+        }
+        _ => work.boxed(),
     };
-    match ticket.run(handler).await {
+    match ticket.run(work).await {
         Ok(response) if response.status().is_informational() => response,
         // Closing the connection is the only way to tell a client that a body is incomplete.
         Ok(response) => {
@@ -104,9 +127,4 @@ async fn respond(state: &State, endpoint: Option<&Endpoint>, id: &str, mut reque
         }
         Err(why) => Problem::of(&why).into_response(),
     }
-}
-
-async fn run_heavy(request: Request, next: Next) -> Response {
-    let Ok(response) = heavy::answer(next.run(request).map(Ok::<_, Infallible>)).await;
-    response.map(Body::new)
 }

@@ -1,7 +1,7 @@
 //! The unary REST handlers, generated from the .proto files by `proto/codegen/rest.rs`, and the helpers that they call.
 
 use axum::Json;
-use axum::extract::{DefaultBodyLimit, FromRequestParts, Path};
+use axum::extract::{FromRequestParts, Path};
 use axum::http::StatusCode;
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
@@ -12,7 +12,7 @@ use utoipa_axum::routes;
 
 use super::openapi::{IdText, KeyHeader, NameText, PhoneText, TenantHeader};
 use super::problem::{Problem, body_problem, parameter_problem};
-use super::read::{Body, LargeBody, MAX_LARGE_BODY, OptionalBody, Params, Tenant};
+use super::read::{Body, OptionalBody, Params, ticket};
 use super::write_id::WriteId;
 use crate::api::operations::Call;
 use crate::api::state::State;
@@ -37,8 +37,12 @@ impl FromRequestParts<State> for Call {
     type Rejection = std::convert::Infallible;
 
     async fn from_request_parts(parts: &mut Parts, state: &State) -> Result<Self, Self::Rejection> {
-        Ok(Self { state: state.clone(), session: parts.extensions.get().cloned(), timeout: None })
+        Ok(Self { state: state.clone(), ticket: ticket(parts).clone(), timeout: None })
     }
+}
+
+fn not_found(detail: &str, notes: &[String]) -> Problem {
+    Problem::not_found(notes.iter().fold(detail.to_owned(), |detail, note| format!("{detail}; {note}")))
 }
 
 fn comma_separated(list: &str) -> Vec<String> {

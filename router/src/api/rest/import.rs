@@ -3,7 +3,7 @@
 use axum::Json;
 use axum::body::Body;
 use axum::extract::multipart::{Field, Multipart, MultipartError};
-use axum::extract::{DefaultBodyLimit, FromRequest, Request, State as Shared};
+use axum::extract::{FromRequest, Request, State as Shared};
 use axum::http::{HeaderMap, header};
 use dnc_cluster::actor;
 use dnc_lists::import::MAX_CHUNK_BYTES;
@@ -32,7 +32,7 @@ const AHEAD: usize = 4;
 
 /// The routes.
 pub fn routes() -> OpenApiRouter<State> {
-    OpenApiRouter::new().routes(routes!(import)).layer(DefaultBodyLimit::disable())
+    OpenApiRouter::new().routes(routes!(import))
 }
 
 /// What to do with the files.
@@ -65,6 +65,12 @@ pub struct ImportParams {
     /// Add the numbers to what is there, and take none off. For partner, litigation and wireless lists only.
     #[serde(default)]
     add: bool,
+    /// Take the numbers off a litigation list to which they were added with `add`.
+    #[serde(default)]
+    remove: bool,
+    /// A federal or state file has the same bytes as an earlier one, and is current as of `list_date`.
+    #[serde(default)]
+    confirm_unchanged: bool,
     /// Read and compare only.
     #[serde(default)]
     dry_run: bool,
@@ -258,6 +264,8 @@ impl ImportParams {
             national_digits: self.national_digits,
             force: self.force,
             add: self.add,
+            remove: self.remove,
+            confirm_unchanged: self.confirm_unchanged,
             dry_run: self.dry_run,
             rejects: self.rejects,
         }

@@ -13,8 +13,6 @@ use super::problem::Problem;
 use crate::api::state::State;
 use crate::options::Options;
 
-/// Time for the reading of a request's body.
-const READ: Duration = Duration::from_secs(10);
 /// What a room's own limit is given more, so that its own words are heard: it knows best what was done.
 const MARGIN: Duration = Duration::from_secs(2);
 
@@ -34,7 +32,7 @@ impl Failure for MaybeDone {
     }
 }
 
-/// Limits the time of a request that neither sends nor receives for long, the reading of its body included.
+/// Limits the time of a request that neither sends nor receives for long. Its body has been read by now.
 pub async fn timely(Shared(state): Shared<State>, request: Request, next: Next) -> Response {
     let path = request.uri().path();
     let limit = time_for(path, &state.options);
@@ -46,10 +44,10 @@ pub async fn timely(Shared(state): Shared<State>, request: Request, next: Next) 
     }
 }
 
-/// The longest that any room may take for what this path asks, and the time to read the request.
+/// The longest that any room may take for what this path asks.
 fn time_for(path: &str, options: &Options) -> Duration {
     let room = if path == WARM { report::WARM } else { options.deadline().max(options.write_deadline()) };
-    READ + room + MARGIN
+    room + MARGIN
 }
 
 /// Whether the request may leave something changed.
@@ -65,9 +63,9 @@ mod tests {
     fn no_request_is_cut_off_before_its_room_gives_up() {
         let options = Options { deadline_ms: 1_000, write_deadline_ms: 60_000, ..Options::default() };
         for path in ["/api/v1/dnc/check", "/api/v1/dnc/suppression", "/api/v1/dnc/stats"] {
-            assert!(time_for(path, &options) > options.write_deadline() + READ, "{path}");
+            assert!(time_for(path, &options) > options.write_deadline(), "{path}");
         }
-        assert!(time_for(WARM, &options) > report::WARM + READ);
+        assert!(time_for(WARM, &options) > report::WARM);
     }
 
     #[test]

@@ -9,12 +9,14 @@
 mod audit;
 mod backups;
 mod batches;
+mod body;
 mod browser;
 mod bulk;
 mod check;
 mod claim;
 mod cluster;
 mod console;
+mod direct;
 mod events;
 mod frame;
 mod handlers;
@@ -39,7 +41,11 @@ mod write_id;
 use std::sync::Arc;
 
 use axum::Router;
+use axum::extract::Request;
 use axum::middleware;
+use axum::response::Response;
+use dnc_pipeline::Peer;
+use tower::ServiceExt;
 use tower_http::normalize_path::NormalizePath;
 use utoipa_axum::router::OpenApiRouter;
 
@@ -50,7 +56,29 @@ use super::state::State;
 pub type Metrics = Arc<dyn Fn() -> String + Send + Sync>;
 
 /// The REST service.
-pub type App = NormalizePath<Router>;
+#[derive(Clone)]
+pub struct App {
+    state: State,
+    routes: NormalizePath<Router>,
+}
+
+impl App {
+    /// Serves a request from a client.
+    pub async fn respond(&self, peer: &Arc<Peer>, mut request: Request) -> Response {
+        if let Some(route) = direct::Route::of(&request) {
+            return route.serve(&self.state, peer, request).await;
+        }
+        request.extensions_mut().insert(Arc::clone(peer));
+        let Ok(response) = Box::pin(self.routes.clone().oneshot(request)).await;
+        response
+    }
+
+    /// Serves a request from a new client.
+    #[cfg(test)]
+    pub async fn oneshot(self, request: Request) -> Result<Response, std::convert::Infallible> {
+        Ok(self.respond(&Arc::default(), request).await)
+    }
+}
 
 /// All paths.
 pub fn router(state: State, metrics: Metrics) -> App {
@@ -64,11 +92,11 @@ pub fn router(state: State, metrics: Metrics) -> App {
     )
     .fallback(async || Problem::not_found("there is nothing under this path"))
     .method_not_allowed_fallback(async || Problem::method_not_allowed())
-    .layer(middleware::from_fn_with_state(state, frame::frame));
+    .layer(middleware::from_fn_with_state(state.clone(), frame::routed));
     let app = browser::with_cors(app, &options.allowed_origins);
     let console = if options.console { console::routes() } else { Router::new() };
     // People and programs put a slash behind a path, or leave it out.
-    NormalizePath::trim_trailing_slash(app.merge(console))
+    App { state, routes: NormalizePath::trim_trailing_slash(app.merge(console)) }
 }
 
 /// What is answered at once, within the time that any request has.

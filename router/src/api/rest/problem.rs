@@ -163,6 +163,11 @@ impl Problem {
         Self::new(Code::BodyTooLarge, format!("the body must not be larger than {max} bytes"))
     }
 
+    /// The body would need too much memory when parsed.
+    pub fn too_many_items(why: dnc_pipeline::TooLarge) -> Self {
+        Self::new(Code::BodyTooLarge, why.to_string())
+    }
+
     /// Nothing of this name.
     pub fn not_found(detail: impl Into<String>) -> Self {
         Self::new(Code::NotFound, detail)

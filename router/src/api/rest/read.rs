@@ -1,36 +1,24 @@
 //! Reads bodies, parameters and paths; what cannot be read is a [`Problem`] that does not repeat it.
 
-use std::convert::Infallible;
-
 use axum::body::Bytes;
-use axum::extract::rejection::{PathRejection, QueryRejection};
+use axum::extract::rejection::PathRejection;
 use axum::extract::{FromRequest, FromRequestParts, Path, Query, Request};
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
-use axum::response::IntoResponse;
-use dnc_core::access::Principal;
+use axum::http::{HeaderMap, Uri, header};
 use dnc_core::ids::TenantId;
 use dnc_core::privacy::masked;
-use dnc_proto::TENANT_KEY;
+use dnc_pipeline::Ticket;
 use serde::de::DeserializeOwned;
 use serde_json::error::Category;
 
 use super::problem::Problem;
 use crate::api::state::State;
-use crate::caller;
-use dnc_pipeline::Session;
 
 /// Longest part of a body that is repeated in an error, in characters.
 const MAX_DETAIL_CHARS: usize = 300;
 
-/// Largest body of a bulk of opt-outs: the most items, each with a reason, a name and some fields.
-pub const MAX_LARGE_BODY: usize = 16 << 20;
-
 /// A JSON body.
 pub struct Body<T>(pub T);
-
-/// A JSON body of up to [`MAX_LARGE_BODY`]; its route sets the limit.
-pub struct LargeBody<T>(pub T);
 
 /// A JSON body that may be left out, or be `null`, as the document says of it.
 pub struct OptionalBody<T>(pub T);
@@ -38,11 +26,8 @@ pub struct OptionalBody<T>(pub T);
 /// Parameters after the question mark.
 pub struct Params<T>(pub T);
 
-/// The tenant that a request names in its header.
+/// The request's tenant.
 pub struct Tenant(pub TenantId);
-
-/// Who calls.
-pub struct By(pub Principal);
 
 /// The phone number in the path, as written.
 pub struct PhonePath(pub String);
@@ -53,23 +38,11 @@ pub struct NamePath(pub String);
 impl<T: DeserializeOwned> FromRequest<State> for Body<T> {
     type Rejection = Problem;
 
-    async fn from_request(request: Request, state: &State) -> Result<Self, Problem> {
+    async fn from_request(request: Request, _: &State) -> Result<Self, Problem> {
         if !is_json(request.headers()) {
             return Err(Problem::wrong_media_type("application/json"));
         }
-        let bytes = bytes(request, state, state.options.max_body_bytes).await?;
-        serde_json::from_slice(&bytes).map(Self).map_err(|why| explain(&why))
-    }
-}
-
-impl<T: DeserializeOwned> FromRequest<State> for LargeBody<T> {
-    type Rejection = Problem;
-
-    async fn from_request(request: Request, state: &State) -> Result<Self, Problem> {
-        if !is_json(request.headers()) {
-            return Err(Problem::wrong_media_type("application/json"));
-        }
-        let bytes = bytes(request, state, MAX_LARGE_BODY).await?;
+        let bytes = bytes(request).await?;
         serde_json::from_slice(&bytes).map(Self).map_err(|why| explain(&why))
     }
 }
@@ -77,9 +50,9 @@ impl<T: DeserializeOwned> FromRequest<State> for LargeBody<T> {
 impl<T: DeserializeOwned + Default> FromRequest<State> for OptionalBody<T> {
     type Rejection = Problem;
 
-    async fn from_request(request: Request, state: &State) -> Result<Self, Problem> {
+    async fn from_request(request: Request, _: &State) -> Result<Self, Problem> {
         let is_json = is_json(request.headers());
-        let bytes = bytes(request, state, state.options.max_body_bytes).await?;
+        let bytes = bytes(request).await?;
         if bytes.is_empty() {
             return Ok(Self(T::default()));
         }
@@ -91,27 +64,28 @@ impl<T: DeserializeOwned + Default> FromRequest<State> for OptionalBody<T> {
     }
 }
 
-/// The whole body, of which the route takes no more than this.
-async fn bytes<S: Send + Sync>(request: Request, state: &S, max: usize) -> Result<Bytes, Problem> {
+/// The body, which the frame has read.
+async fn bytes(request: Request) -> Result<Bytes, Problem> {
     if request.headers().get(header::CONTENT_ENCODING).is_some_and(|coding| coding != "identity") {
         return Err(Problem::packed_body());
     }
-    Bytes::from_request(request, state).await.map_err(|why| {
-        if why.into_response().status() == StatusCode::PAYLOAD_TOO_LARGE {
-            Problem::too_large(max)
-        } else {
-            Problem::malformed("the body could not be read")
-        }
-    })
+    Bytes::from_request(request, &()).await.map_err(|_| Problem::malformed("the body could not be read"))
+}
+
+impl<T: DeserializeOwned> Params<T> {
+    /// The parameters of a URI.
+    #[expect(clippy::result_large_err, reason = "a Problem is returned once per request")]
+    pub fn parse(uri: &Uri) -> Result<Self, Problem> {
+        let read = Query::try_from_uri(uri).map(|Query(params)| Self(params));
+        read.map_err(|_| Problem::malformed("a parameter is missing, unknown, repeated or of another type"))
+    }
 }
 
 impl<S: Send + Sync, T: DeserializeOwned> FromRequestParts<S> for Params<T> {
     type Rejection = Problem;
 
-    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Problem> {
-        let read: Result<Query<T>, QueryRejection> = Query::from_request_parts(parts, state).await;
-        read.map(|Query(params)| Self(params))
-            .map_err(|_| Problem::malformed("a parameter is missing, unknown, repeated or of another type"))
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Problem> {
+        Self::parse(&parts.uri)
     }
 }
 
@@ -136,31 +110,14 @@ impl<S: Send + Sync> FromRequestParts<S> for NamePath {
 impl FromRequestParts<State> for Tenant {
     type Rejection = Problem;
 
-    async fn from_request_parts(parts: &mut Parts, state: &State) -> Result<Self, Problem> {
-        let given = parts.headers.get(TENANT_KEY).map(HeaderValue::as_bytes);
-        let known = state.cluster.known();
-        caller::tenant(&known, given).map(Self).map_err(|why| Problem::of(&why))
+    async fn from_request_parts(parts: &mut Parts, _: &State) -> Result<Self, Problem> {
+        ticket(parts).tenant().map(Self).map_err(|why| Problem::of(&why))
     }
 }
 
-impl FromRequestParts<State> for By {
-    type Rejection = Problem;
-
-    async fn from_request_parts(parts: &mut Parts, state: &State) -> Result<Self, Problem> {
-        let by = state.pipeline.principal(parts.extensions.get::<Session>());
-        by.map(Self).map_err(|why| Problem::of(&why))
-    }
-}
-
-/// The session of a caller who needed a key.
-pub struct Authenticated(pub Option<Session>);
-
-impl<S: Send + Sync> FromRequestParts<S> for Authenticated {
-    type Rejection = Infallible;
-
-    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Infallible> {
-        Ok(Self(parts.extensions.get::<Session>().cloned()))
-    }
+/// The request's ticket.
+pub fn ticket(parts: &Parts) -> &Ticket {
+    parts.extensions.get().expect("the frame admits every request")
 }
 
 fn is_json(headers: &HeaderMap) -> bool {

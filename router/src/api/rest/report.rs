@@ -12,7 +12,7 @@ use utoipa_axum::routes;
 
 use super::openapi::TenantHeader;
 use super::problem::{Problem, parameter_problem};
-use super::read::{Params, Tenant};
+use super::read::Params;
 use crate::api::operations::Call;
 use crate::api::state::State;
 
@@ -59,15 +59,12 @@ pub fn long_routes() -> OpenApiRouter<State> {
         (status = 409, description = "All tenants were asked for, by one that may not."),
     )
 )]
-pub async fn compliance(
-    call: Call,
-    Tenant(tenant): Tenant,
-    Params(params): Params<ComplianceParams>,
-) -> Result<Response, Problem> {
+pub async fn compliance(call: Call, Params(params): Params<ComplianceParams>) -> Result<Response, Problem> {
     let ComplianceParams { start_date, end_date, all_tenants, audit_time_s, format } = params;
     if !["", "json", "html"].contains(&format.as_str()) {
         return Err(Problem::field("format", &Invalid::new("format", "must be json or html")));
     }
+    let tenant = call.tenant_or_all(all_tenants).map_err(parameter_problem)?;
     let asked = v1::ComplianceRequest { start_date, end_date, all_tenants, audit_time_s };
     let report = call.get_compliance(tenant, asked).await.map_err(parameter_problem)?;
     if format != "html" {

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use axum::extract::State as Shared;
 use axum::extract::ws::rejection::WebSocketUpgradeRejection;
 use axum::extract::ws::{CloseFrame, Message as Frame, WebSocket, WebSocketUpgrade};
 use axum::http::{HeaderMap, HeaderValue, header};
@@ -17,8 +16,9 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::openapi::TenantHeader;
-use super::problem::Problem;
-use super::read::{Authenticated, By, Tenant};
+use super::problem::{Problem, parameter_problem};
+use super::read::Tenant;
+use crate::api::operations::Call;
 use crate::api::state::State;
 use crate::api::subscriber::{SLOW, Subscriber};
 
@@ -89,15 +89,13 @@ pub fn headers_from_protocols(headers: &mut HeaderMap) {
     responses((status = 101, description = "It is a WebSocket from here on."))
 )]
 async fn connect(
-    Shared(state): Shared<State>,
+    call: Call,
     Tenant(tenant): Tenant,
-    By(by): By,
-    Authenticated(session): Authenticated,
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
 ) -> Result<Response, Problem> {
     let upgrade = upgrade
         .map_err(|_| Problem::malformed("this path is a WebSocket; /api/v1/dnc/events has the same over plain HTTP"))?;
-    let subscriber = Subscriber::new(&state, tenant, (&by, session), "websocket").map_err(|why| Problem::of(&why))?;
+    let subscriber = Subscriber::new(&call, tenant, "websocket").map_err(parameter_problem)?;
     // Small buffers, for there are thousands of them; each message is written at once.
     let upgrade = upgrade
         .read_buffer_size(1 << 10)

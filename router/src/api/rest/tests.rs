@@ -17,7 +17,6 @@ use axum::http::{HeaderValue, Method, Request, Response, StatusCode};
 use dnc_cluster::testing::{Fake, Written, clear, listed, number};
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
-use tower::ServiceExt;
 use uuid::Uuid;
 
 use super::router;

@@ -11,7 +11,7 @@ use sha2::{Digest, Sha256};
 use uuid::Builder;
 
 use super::problem::Problem;
-use super::read::Tenant;
+use super::read::ticket;
 use crate::api::state::State;
 
 /// The header, as HTTP libraries name it.
@@ -76,7 +76,7 @@ impl fmt::Display for WriteId {
 impl FromRequestParts<State> for WriteId {
     type Rejection = Problem;
 
-    async fn from_request_parts(parts: &mut Parts, state: &State) -> Result<Self, Problem> {
+    async fn from_request_parts(parts: &mut Parts, _: &State) -> Result<Self, Problem> {
         let mut keys = parts.headers.get_all(IDEMPOTENCY_KEY).iter().map(HeaderValue::as_bytes);
         let Some(key) = keys.next().map(<[u8]>::to_vec) else {
             return Ok(Self(None));
@@ -86,7 +86,7 @@ impl FromRequestParts<State> for WriteId {
             let why = format!("one key of 1 to {MAX_KEY} visible ASCII characters");
             return Err(Problem::field("Idempotency-Key", &Invalid::new("Idempotency-Key", why)));
         }
-        let Tenant(tenant) = Tenant::from_request_parts(parts, state).await?;
+        let tenant = ticket(parts).tenant_or_default().map_err(|why| Problem::of(&why))?;
         Ok(Self::of(tenant, &parts.method, parts.uri.path(), &key))
     }
 }

@@ -97,7 +97,8 @@ impl Entries {
             }
             Kind::Exemptions => {
                 let items = numbers.map(exemption).collect();
-                let request = v1::BulkGrantExemptionsRequest { items, source: TEXT.into(), request_id };
+                let request =
+                    v1::BulkGrantExemptionsRequest { items, source: TEXT.into(), request_id, restore_withdrawn: false };
                 self.client.bulk_grant_exemptions(request).await?.results.iter().map(|one| one.outcome()).collect()
             }
         };

@@ -217,6 +217,7 @@ pub fn activate(catalog: &mut Catalog) {
         numbers: 0,
         by_area: Default::default(),
         checksum: 0,
+        additions: Default::default(),
         unconfirmed: BTreeSet::new(),
         report: LoadReport::default(),
     };

@@ -1,7 +1,11 @@
 //! What a token claims.
 
+use std::collections::BTreeSet;
+
 use dnc_core::access::Role;
-use dnc_core::tenant::DEFAULT_TENANT;
+use dnc_core::catalog::Catalog;
+use dnc_core::ids::TenantId;
+use dnc_core::tenant::DEFAULT_TENANT_ID;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
@@ -21,6 +25,46 @@ pub struct Claims {
     others: Map<String, Value>,
 }
 
+/// The tenants that a token is for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum TokenTenants {
+    /// All of them: it has a cluster-wide role.
+    All,
+    /// One of these. Names that no tenant has are ignored, because a claim can also list other groups.
+    OneOf(Vec<String>),
+    /// It names none, and no fallback is configured.
+    Unnamed,
+}
+
+impl TokenTenants {
+    /// The tenant for a request that names `named`; `None` for the whole cluster.
+    pub fn choose(&self, catalog: &Catalog, named: Option<&[u8]>) -> Result<Option<TenantId>, BadToken> {
+        let names = match self {
+            Self::All => return Ok(None),
+            _ if catalog.founding.is_none() => return Err(BadToken::NotYet),
+            Self::Unnamed if catalog.tenants.len() > 1 => return Err(BadToken::NoTenant),
+            Self::Unnamed => return Ok(Some(DEFAULT_TENANT_ID)),
+            Self::OneOf(names) => names,
+        };
+        let tenants: Vec<_> = names.iter().filter_map(|name| catalog.tenant_named(name)).collect();
+        let chosen = tenants.iter().find(|tenant| tenants.len() == 1 || Some(tenant.name.as_bytes()) == named);
+        chosen.map(|tenant| Some(tenant.id)).ok_or(if tenants.is_empty() {
+            BadToken::Tenant
+        } else {
+            BadToken::SeveralTenants
+        })
+    }
+
+    /// Whether the result of [`Self::choose`] can differ between requests.
+    pub fn depends_on_request(&self) -> bool {
+        match self {
+            Self::All => false,
+            Self::OneOf(names) => names.len() > 1,
+            Self::Unnamed => true,
+        }
+    }
+}
+
 // === impl Claims ===
 
 impl Claims {
@@ -35,8 +79,17 @@ impl Claims {
     }
 
     /// Whom it was made for.
-    pub fn subject(&self) -> String {
-        self.others.get("sub").and_then(Value::as_str).unwrap_or("nameless").to_owned()
+    pub fn subject(&self, options: &JwtOptions) -> String {
+        [&options.subject_claim, "sub"]
+            .into_iter()
+            .find_map(|name| self.find(name)?.as_str())
+            .unwrap_or("nameless")
+            .to_owned()
+    }
+
+    /// Whether it reports an event, such as a logout (RFC 8417). Such a token has the issuer and audience of an access token.
+    pub fn is_event(&self) -> bool {
+        self.others.get("events").is_some_and(Value::is_object)
     }
 
     /// A claim of this name, or else by way of names with a point between them, as in Keycloak's `realm_access.roles`.
@@ -49,28 +102,46 @@ impl Claims {
         self.others.get(name).or_else(within)
     }
 
-    /// What its caller may do, and for which tenant: none for the whole cluster. That must stand in the role; a token that names no
-    /// tenant is for the default one.
-    pub fn rights(&self, options: &JwtOptions) -> Result<(Role, Option<String>), BadToken> {
-        let claim = |name: &str| self.find(name).filter(|claim| !claim.is_null());
-        let said = match claim(&options.role_claim) {
-            Some(Value::Array(several)) => several.iter().filter_map(Value::as_str).collect(),
-            claim => Vec::from_iter(claim.and_then(Value::as_str)),
-        };
-        let role = |said: &str| {
-            let role = said.strip_prefix(WHOLE_CLUSTER);
-            Some((role.unwrap_or(said).parse().ok()?, role.is_some()))
-        };
-        // Lists name what is for other services, too.
-        let roles: Vec<(Role, bool)> = said.into_iter().filter_map(role).collect();
-        let [(role, is_whole)] = roles[..] else { return Err(BadToken::Role) };
-        match claim(&options.tenant_claim) {
-            Some(_) if is_whole => Err(BadToken::Reach),
-            None if is_whole => Ok((role, None)),
-            None => Ok((role, Some(DEFAULT_TENANT.into()))),
-            Some(tenant) => Ok((role, Some(tenant.as_str().ok_or(BadToken::Tenant)?.into()))),
-        }
+    /// The names in a claim: a string, the strings of an array, or the keys of an object. `None` if there is no such claim.
+    fn names(&self, claim: &str) -> Option<Vec<&str>> {
+        Some(match self.find(claim)? {
+            Value::Null => return None,
+            Value::Array(items) => items.iter().filter_map(Value::as_str).collect(),
+            Value::Object(members) => members.keys().map(String::as_str).collect(),
+            other => Vec::from_iter(other.as_str()),
+        })
     }
+
+    /// Its roles and its tenants. A role is cluster-wide only if it says so.
+    pub fn rights(&self, options: &JwtOptions) -> Result<(Vec<Role>, TokenTenants), BadToken> {
+        let mut names = self.names(&options.role_claim).unwrap_or_default();
+        if self.find(&options.role_claim).is_some_and(Value::is_string) && !options.role_map.contains_key(names[0]) {
+            names = names[0].split_whitespace().collect();
+        }
+        // A claim also lists the roles of other services.
+        let role =
+            |name| if options.role_map.is_empty() { parse_role(name) } else { parse_role(options.role_map.get(name)?) };
+        let (cluster_wide, of_tenant): (Vec<_>, Vec<_>) =
+            names.into_iter().filter_map(role).partition(|(_, is_wide)| *is_wide);
+        let (roles, tenants) = match self.names(&options.tenant_claim) {
+            Some(_) if of_tenant.is_empty() && !cluster_wide.is_empty() => return Err(BadToken::Reach),
+            Some(names) => {
+                // Keycloak writes a group as a path.
+                let names: BTreeSet<&str> = names.into_iter().map(|name| name.trim_start_matches('/')).collect();
+                (of_tenant, TokenTenants::OneOf(names.into_iter().map(str::to_owned).collect()))
+            }
+            None if !cluster_wide.is_empty() => (cluster_wide, TokenTenants::All),
+            None if options.fallback_tenant.is_empty() => (of_tenant, TokenTenants::Unnamed),
+            None => (of_tenant, TokenTenants::OneOf(vec![options.fallback_tenant.clone()])),
+        };
+        Ok((roles.into_iter().map(|(role, _)| role).collect(), tenants))
+    }
+}
+
+/// A role, and whether it is cluster-wide.
+pub fn parse_role(name: &str) -> Option<(Role, bool)> {
+    let role = name.strip_prefix(WHOLE_CLUSTER);
+    Some((role.unwrap_or(name).parse().ok()?, role.is_some()))
 }
 
 /// Whatever is not a time is one that has passed.

@@ -3,13 +3,14 @@
 //! They are read again every minute, and sooner when a token names one that is not known. A key that is not there any more ends the tokens
 //! that it signed. While the set cannot be read, the keys of before are good for a day.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use jsonwebtoken::jwk::{AlgorithmParameters, EllipticCurve, Jwk, PublicKeyUse};
 use jsonwebtoken::{Algorithm, DecodingKey};
 use parking_lot::RwLock;
+use reqwest::Certificate;
 use serde::Deserialize;
 use serde_json::Value;
 use tokio::io::AsyncReadExt;
@@ -65,6 +66,9 @@ pub enum BadJwks {
     /// The address does not answer as it should.
     #[error("fetch the public keys for tokens")]
     Address(#[from] reqwest::Error),
+    /// The CA certificates cannot be read.
+    #[error("jwt.ca_file: {} is not a readable PEM file with certificates", .0.display())]
+    CaFile(PathBuf),
     /// There is too much.
     #[error("the public keys for tokens take more than {MAX_BYTES} bytes")]
     TooLarge,
@@ -85,7 +89,7 @@ struct KeySet {
 
 impl PublicKeys {
     /// Those of this file or address. A file must be there; an address may not answer yet.
-    pub async fn open(jwks: &str) -> Result<Self, BadJwks> {
+    pub async fn open(jwks: &str, ca_file: &Path) -> Result<Self, BadJwks> {
         if !jwks.starts_with("https://") {
             let keys = Self::of(Source::File(jwks.into()));
             keys.read().await?;
@@ -93,7 +97,14 @@ impl PublicKeys {
         }
         // One TLS library for the process; a second installation is the same one.
         let _ = rustls::crypto::ring::default_provider().install_default();
-        let client = reqwest::Client::builder().https_only(true);
+        let mut client = reqwest::Client::builder().https_only(true);
+        if !ca_file.as_os_str().is_empty() {
+            let certificates =
+                tokio::fs::read(ca_file).await.ok().and_then(|pem| Certificate::from_pem_bundle(&pem).ok());
+            let certificates =
+                certificates.filter(|all| !all.is_empty()).ok_or_else(|| BadJwks::CaFile(ca_file.into()))?;
+            client = certificates.into_iter().fold(client, reqwest::ClientBuilder::add_root_certificate);
+        }
         let client = client.redirect(reqwest::redirect::Policy::none()).timeout(LIMIT).build()?;
         Ok(Self::of(Source::Address { client, address: jwks.into() }))
     }
@@ -134,10 +145,9 @@ impl PublicKeys {
                             self.known.write().clear();
                         }
                         let keys = self.known.read().len();
-                        warn!(
-                            error = &why as &dyn std::error::Error,
-                            keys, "the public keys for tokens were not read anew: so many from before are good"
-                        );
+                        let causes = std::iter::successors(Some(&why as &dyn std::error::Error), |why| why.source());
+                        let error = causes.map(ToString::to_string).collect::<Vec<_>>().join(": ");
+                        warn!(error, keys, "cannot refresh the JWKS; the keys that were read before stay in use");
                     }
                 }
                 sleep(PAUSE).await;
@@ -255,10 +265,13 @@ mod tests {
 
     #[tokio::test]
     async fn a_file_that_is_not_there_or_too_large_is_refused_at_the_start() {
-        assert!(matches!(PublicKeys::open("/nowhere/keys.json").await, Err(BadJwks::File(..))));
+        assert!(matches!(PublicKeys::open("/nowhere/keys.json", Path::new("")).await, Err(BadJwks::File(..))));
         let file = tempfile::NamedTempFile::new().expect("a file");
         std::fs::write(file.path(), vec![b' '; MAX_BYTES as usize + 1]).expect("written");
-        assert!(matches!(PublicKeys::open(&file.path().display().to_string()).await, Err(BadJwks::TooLarge)));
+        assert!(matches!(
+            PublicKeys::open(&file.path().display().to_string(), Path::new("")).await,
+            Err(BadJwks::TooLarge)
+        ));
     }
 
     #[tokio::test]

@@ -10,6 +10,8 @@ mod signature;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 
+use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 
 use dnc_core::access::Role;
@@ -17,7 +19,8 @@ use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::{Validation, decode, decode_header};
 use serde::{Deserialize, Serialize};
 
-use self::claims::Claims;
+pub use self::claims::TokenTenants;
+use self::claims::{Claims, parse_role};
 pub use self::keys::{BadJwks, PublicKey, PublicKeys};
 
 /// How much clocks may differ, milliseconds: so much later a token ends, and so much sooner it begins.
@@ -33,10 +36,18 @@ pub struct JwtOptions {
     pub issuer: String,
     /// For whom it must be: one of its claims `aud`.
     pub audience: String,
-    /// The claim that names a role, or a list in which exactly one is; with points for a claim within another.
+    /// The claim with the roles: a space-separated string, an array, or an object's keys. Dots select a nested claim.
     pub role_claim: String,
-    /// The claim that names a tenant.
+    /// The role for each of the identity provider's role names. If it is not empty, other names are ignored.
+    pub role_map: BTreeMap<String, String>,
+    /// The claim with the tenants: a string, an array, or an object's keys.
     pub tenant_claim: String,
+    /// The tenant of a token without the tenant claim. If it is empty, a cluster with several tenants rejects such tokens.
+    pub fallback_tenant: String,
+    /// The claim that identifies the user in the audit log.
+    pub subject_claim: String,
+    /// A PEM file with further CA certificates for the `jwks` URL.
+    pub ca_file: PathBuf,
 }
 
 /// Knows callers by their tokens.
@@ -52,8 +63,10 @@ pub struct Token {
     pub subject: String,
     /// What for.
     pub role: Role,
-    /// For which tenant; none for the whole cluster.
-    pub tenant: Option<String>,
+    /// Its further roles.
+    pub other_roles: Vec<Role>,
+    /// For which tenants.
+    pub tenants: TokenTenants,
     /// Until when, milliseconds since 1970.
     pub expires_ms: u64,
     /// As long as the key is known that it is signed with.
@@ -87,7 +100,9 @@ pub enum BadToken {
     #[error("this token has ended")]
     Ended,
     /// It says not what its caller may do.
-    #[error("this token names no role, or several: admin, compliance, telephony, security, operator or reader")]
+    #[error(
+        "this token has no known role; its role claim needs admin, compliance, telephony, security, operator, reader, or a name in jwt.role_map"
+    )]
     Role,
     /// It says two things about whom it is for.
     #[error("this token is for the whole cluster, and names a tenant")]
@@ -95,6 +110,17 @@ pub enum BadToken {
     /// There is no such tenant.
     #[error("there is no tenant of the name that this token has")]
     Tenant,
+    /// It names no tenant, and there are several.
+    #[error(
+        "this token has no tenant claim, and the cluster has several tenants; add the claim, or set jwt.fallback_tenant"
+    )]
+    NoTenant,
+    /// The request does not choose among its tenants.
+    #[error("this token is for several tenants; name one of them in the header x-dnc-tenant")]
+    SeveralTenants,
+    /// It is not an access token.
+    #[error("this is a logout or security event token; send an access token")]
+    Event,
 }
 
 // === impl JwtOptions ===
@@ -106,7 +132,11 @@ impl Default for JwtOptions {
             issuer: String::new(),
             audience: String::new(),
             role_claim: "dnc_role".into(),
+            role_map: BTreeMap::new(),
             tenant_claim: "dnc_tenant".into(),
+            fallback_tenant: String::new(),
+            subject_claim: "sub".into(),
+            ca_file: PathBuf::new(),
         }
     }
 }
@@ -121,6 +151,9 @@ impl JwtOptions {
             _ if needed.into_iter().any(String::is_empty) => {
                 Some("with jwks, issuer and audience must be set, and the claims named")
             }
+            _ if self.role_map.values().any(|role| parse_role(role).is_none()) => Some(
+                "each value of role_map must be admin, compliance, telephony, security, operator or reader, optionally after whole-cluster:",
+            ),
             _ => None,
         }
     }
@@ -157,6 +190,9 @@ impl Tokens {
             _ => BadToken::Form,
         })?;
         let claims = claims.claims;
+        if claims.is_event() || header.typ.is_some_and(|kind| kind.to_ascii_lowercase().ends_with("logout+jwt")) {
+            return Err(BadToken::Event);
+        }
         let expires_ms = claims.expires_ms().saturating_add(LEEWAY_MS);
         if expires_ms <= now_ms {
             return Err(BadToken::Ended);
@@ -164,8 +200,10 @@ impl Tokens {
         if claims.begins_ms() > now_ms.saturating_add(LEEWAY_MS) {
             return Err(BadToken::Early);
         }
-        let (role, tenant) = claims.rights(&self.options)?;
-        Ok(Token { subject: claims.subject(), role, tenant, expires_ms, signed_by: Arc::downgrade(&key) })
+        let (roles, tenants) = claims.rights(&self.options)?;
+        let (&role, other_roles) = roles.split_first().ok_or(BadToken::Role)?;
+        let (subject, signed_by) = (claims.subject(&self.options), Arc::downgrade(&key));
+        Ok(Token { subject, role, other_roles: other_roles.into(), tenants, expires_ms, signed_by })
     }
 }
 
@@ -197,10 +235,40 @@ mod tests {
         let read = |more| tokens.read(signer.sign(&claims(more)).as_bytes(), NOW_MS).expect("good");
         let token = read(json!({"dnc_tenant": "acme"}));
         assert_eq!((token.subject.as_str(), token.role), ("alice", Role::Telephony));
-        assert_eq!((token.tenant.as_deref(), token.expires_ms), (Some("acme"), NOW_MS + 60_000 + LEEWAY_MS));
-        assert_eq!(read(json!({})).tenant.as_deref(), Some("default"), "no tenant is not the whole cluster");
+        assert_eq!(
+            (token.tenants, token.expires_ms),
+            (TokenTenants::OneOf(vec!["acme".into()]), NOW_MS + 60_000 + LEEWAY_MS)
+        );
+        assert_eq!(read(json!({})).tenants, TokenTenants::Unnamed, "no tenant is not the whole cluster");
         let token = read(json!({"dnc_role": ["staff", "whole-cluster:admin"]}));
-        assert_eq!((token.role, token.tenant), (Role::Admin, None));
+        assert_eq!((token.role, token.tenants), (Role::Admin, TokenTenants::All));
+    }
+
+    #[test]
+    fn roles_and_tenants_are_read_in_the_forms_that_identity_providers_use() {
+        let signer = Signer::new("a");
+        let mut tokens = testing::tokens(&[&signer]);
+        let read = |tokens: &Tokens, more| tokens.read(signer.sign(&claims(more)).as_bytes(), NOW_MS);
+        let of = |names: &[&str]| TokenTenants::OneOf(names.iter().map(|name| (*name).into()).collect());
+        let token = read(&tokens, json!({"dnc_role": "openid reader  security", "dnc_tenant": {"east": {"id": "7"}}}))
+            .expect("good");
+        assert_eq!((token.role, token.other_roles, token.tenants), (Role::Reader, vec![Role::Security], of(&["east"])));
+        assert_eq!(
+            read(&tokens, json!({"dnc_tenant": ["/west", "east"]})).expect("good").tenants,
+            of(&["east", "west"])
+        );
+        let mixed = json!({"dnc_role": ["admin", "whole-cluster:reader"]});
+        let token = read(&tokens, mixed).expect("good");
+        assert_eq!((token.role, token.other_roles, token.tenants), (Role::Reader, vec![], TokenTenants::All));
+
+        tokens.options.role_map.insert("Floor Leads".into(), "compliance".into());
+        (tokens.options.fallback_tenant, tokens.options.subject_claim) = ("east".into(), "email".into());
+        let token = read(&tokens, json!({"dnc_role": "Floor Leads", "email": "lead@example.com"})).expect("good");
+        assert_eq!(
+            (token.role, token.tenants, token.subject.as_str()),
+            (Role::Compliance, of(&["east"]), "lead@example.com")
+        );
+        assert_eq!(read(&tokens, json!({"dnc_role": "admin"})).err(), Some(BadToken::Role), "only mapped names count");
     }
 
     #[test]
@@ -259,9 +327,8 @@ mod tests {
             (json!({"aud": null}), BadToken::Form),
             (json!({"dnc_role": null}), BadToken::Role),
             (json!({"dnc_role": "root"}), BadToken::Role),
-            (json!({"dnc_role": ["reader", "admin"]}), BadToken::Role),
+            (json!({"events": {"http://schemas.openid.net/event/backchannel-logout": {}}}), BadToken::Event),
             (json!({"dnc_role": "whole-cluster:admin", "dnc_tenant": "acme"}), BadToken::Reach),
-            (json!({"dnc_tenant": 7}), BadToken::Tenant),
         ] {
             assert_eq!(refused(&tokens, &signer.sign(&claims(more.clone()))), expected, "{more}");
         }

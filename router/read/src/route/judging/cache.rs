@@ -86,6 +86,7 @@ impl JudgementCache {
 
     /// Keeps what was made for an area under a key: where it is among all that is kept. If there is no room for it, it is
     /// given back.
+    #[expect(clippy::result_large_err, reason = "it returns its argument")]
     pub(super) fn keep(&self, key: CacheKey, area: Area, made: Judgement) -> Result<u32, Judgement> {
         let mut kept = self.kept.write();
         let kept = &mut *kept;

@@ -28,10 +28,12 @@ use tonic::metadata::GRPC_CONTENT_TYPE;
 
 use self::answers::{Answers, Batch};
 use self::judge::{by_call, judge};
+pub use self::requests::MAX_REQUEST;
 use self::requests::Requests;
 use super::status;
 use crate::api::state::State;
 use crate::options::STREAM_WINDOW;
+use crate::serve::STREAM_BYTES;
 
 /// The method's name.
 pub const METHOD: &str = "/CheckStream";
@@ -95,6 +97,10 @@ async fn pump(
     loop {
         // Looked at once: the window may get room between two looks, and then nothing would be waited for.
         let has_room = window.available_permits() > 0;
+        // While the stream is not read, the HTTP/2 server buffers what the client sends.
+        if !has_room && end.is_none() {
+            end = ticket.reserve_memory(STREAM_BYTES as usize).err().map(|why| Err(status(&why)));
+        }
         tokio::select! {
             // Answers first: what is done leaves before more is taken in.
             biased;

@@ -20,7 +20,7 @@ use crate::api::grpc::status;
 
 /// The longest request that is read, in bytes. A longer one ends the stream, which a text that is no number should not do: so this is
 /// far longer than any that makes sense.
-const MAX_REQUEST: usize = 1 << 20;
+pub const MAX_REQUEST: usize = 1 << 20;
 /// So much is kept of a text, in bytes: more than any may have, and than comes back with an error.
 const MAX_KEPT: usize = 1_024;
 

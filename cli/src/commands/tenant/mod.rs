@@ -1,5 +1,7 @@
 //! `dnc tenant`: who asks, which lists they are answered from, and which must cover a number.
 
+mod settings;
+
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 
@@ -7,8 +9,11 @@ use anyhow::{Context, Result, bail, ensure};
 use clap::Subcommand;
 use dnc_core::area::Area;
 use dnc_core::place;
-use dnc_proto::v1::{CreateTenantRequest, Holds, RegistryAreas, Requires, Tenant, UpdateTenantRequest};
+use dnc_proto::v1::{
+    CreateTenantRequest, Holds, RegistryAreas, Requires, Tenant, TenantSettingsPatch, UpdateTenantRequest,
+};
 
+use self::settings::SettingFlags;
 use super::explain;
 use crate::args::{Caller, Output};
 use crate::output;
@@ -34,10 +39,17 @@ enum Act {
         #[command(flatten)]
         caller: Caller,
     },
+    /// Show all settings of a tenant. The tenant's own keys may do this too.
+    Settings {
+        /// Its name.
+        name: String,
+        #[command(flatten)]
+        caller: Caller,
+    },
     /// Create a tenant. Unless told, it holds nothing and requires a federal registry.
     Create(Create),
-    /// Change what a tenant holds, what it requires, or both. Registries are added to those that are there; after `nothing`, they are all.
-    Update(Update),
+    /// Change a tenant's settings. Registries are added to those that are there; after `nothing`, they are all.
+    Update(Box<Update>),
 }
 
 #[derive(clap::Args)]
@@ -62,6 +74,8 @@ struct Update {
     /// A registry that it is not answered from any more. Repeatable.
     #[arg(long, value_name = "REGISTRY")]
     drops: Vec<String>,
+    #[command(flatten)]
+    settings: SettingFlags,
     #[command(flatten)]
     caller: Caller,
 }
@@ -88,8 +102,15 @@ pub async fn run(asked: TenantArgs) -> Result<ExitCode> {
             let client = super::client(&caller)?;
             tell(&client.get_tenant(&name).await.map_err(explain).context("show the tenant")?, caller.output)?;
         }
+        Act::Settings { name, caller } => {
+            let client = super::client(&caller)?.for_tenant(&name)?;
+            settings::show(
+                &client.get_tenant_settings().await.map_err(explain).context("read the settings")?,
+                caller.output,
+            )?;
+        }
         Act::Create(create) => self::create(create).await?,
-        Act::Update(update) => self::update(update).await?,
+        Act::Update(update) => self::update(*update).await?,
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -123,12 +144,18 @@ async fn update(asked: Update) -> Result<()> {
         edition = if edition == 0 { now.edition } else { edition };
     }
     let (holds, requires) = (asked.terms.holds()?, asked.terms.requires(&before)?);
-    ensure!(
-        holds.is_some() || requires.is_some() || !asked.drops.is_empty(),
-        "nothing to change is given: --holds, --drops, --requires, --requires-federal"
-    );
     let some = holds.as_ref().is_some_and(|holds| !holds.everything);
     let keep_held = !begins_anew(&asked.terms.holds);
+    let patch = asked.settings.into_patch();
+    if patch != TenantSettingsPatch::default() {
+        let patch = TenantSettingsPatch { edition, holds, requires, keep_held, drops: asked.drops, ..patch };
+        let changed = client.for_tenant(&asked.name)?.patch_tenant_settings(patch).await;
+        return settings::show(&changed.map_err(explain).context("change the tenant")?, asked.caller.output);
+    }
+    ensure!(
+        holds.is_some() || requires.is_some() || !asked.drops.is_empty(),
+        "nothing to change is given, such as --holds, --drops, --declines or --requires; --help lists all settings"
+    );
     let request = UpdateTenantRequest { name: asked.name, edition, holds, requires, keep_held, drops: asked.drops };
     let changed = client.update_tenant(request).await.map_err(explain).context("change the tenant")?;
     if keep_held && some && changed.holds.as_ref().is_some_and(|holds| holds.everything) {
@@ -149,13 +176,25 @@ fn tell(tenant: &Tenant, how: Output) -> Result<()> {
 
 fn table(tenants: &[Tenant]) -> Result<()> {
     let row = |tenant: &Tenant| {
-        let requires = tenant.requires.clone().unwrap_or_default();
-        let federal = requires.federal().then(|| "a federal registry".to_owned());
-        let required: Vec<String> = federal.into_iter().chain(requires.registries.iter().map(shown)).collect();
-        vec![tenant.name.clone(), tenant.edition.to_string(), holds(tenant.holds.as_ref()), or_nothing(&required)]
+        vec![
+            tenant.name.clone(),
+            tenant.edition.to_string(),
+            holds(tenant.holds.as_ref()),
+            requires(tenant.requires.as_ref()),
+        ]
     };
     let rows: Vec<_> = tenants.iter().map(row).collect();
-    output::table(&["NAME", "EDITION", "HOLDS", "REQUIRES"], &rows)
+    output::table(&["NAME", "EDITION", "HOLDS", "REQUIRES"], &rows)?;
+    for Tenant { name, declines, suspended, notes, .. } in tenants {
+        if !declines.is_empty() {
+            output::line(format_args!("{name} declines {}", declines.join(", ")))?;
+        }
+        if !suspended.is_empty() {
+            output::line(format_args!("{name} is suspended: {}", super::plain(suspended)))?;
+        }
+        notes.iter().for_each(output::warning);
+    }
+    Ok(())
 }
 
 fn holds(holds: Option<&Holds>) -> String {
@@ -164,6 +203,12 @@ fn holds(holds: Option<&Holds>) -> String {
         Some(holds) => or_nothing(&holds.registries.iter().map(shown).collect::<Vec<_>>()),
         None => "nothing".into(),
     }
+}
+
+fn requires(requires: Option<&Requires>) -> String {
+    let requires = requires.cloned().unwrap_or_default();
+    let federal = requires.federal().then(|| "a federal registry".to_owned());
+    or_nothing(&federal.into_iter().chain(requires.registries.iter().map(shown)).collect::<Vec<_>>())
 }
 
 fn shown(areas: &RegistryAreas) -> String {

@@ -1,0 +1,107 @@
+//! Finds a date anywhere in a file's name.
+
+use std::sync::LazyLock;
+
+use jiff::civil::Date;
+use regex::bytes::{Captures, Regex, RegexBuilder};
+
+const MONTHS: [&str; 12] = ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
+
+/// `Y` is a year, `M` a month's name, and `_` a separator. `swap` marks a month and day that may be in the other order.
+const DAYS: [&str; 7] = [
+    r"Y_(?<m>\d\d?)_(?<d>\d\d?)",
+    r"Y(?<m>\d\d)(?<d>\d\d)(?:\d{4}|\d{6})?",
+    r"(?<m>\d\d?)_(?<d>\d\d?)_Y(?<swap>)",
+    r"(?<m>\d\d)(?<d>\d\d)Y(?<swap>)",
+    r"M_?(?<d>\d\d?)(?:st|nd|rd|th)?,?_Y",
+    r"(?<d>\d\d?)(?:st|nd|rd|th)?_?M_?Y",
+    r"Y_?M_?(?<d>\d\d?)",
+];
+const WHOLE_MONTHS: [&str; 2] = [r"Y_(?<m>\d\d)", r"M_?Y"];
+
+static DAY_PATTERNS: LazyLock<[Regex; 7]> = LazyLock::new(|| DAYS.map(compile));
+static MONTH_PATTERNS: LazyLock<[Regex; 2]> = LazyLock::new(|| WHOLE_MONTHS.map(compile));
+
+/// The date in a name such as `litigators-2025-11-09.csv` or `TX_11092025.zip`.
+///
+/// Of several dates this is the oldest, because a list must not look fresher than it is. `03-09-2026` is read in US order, unless that
+/// is invalid or after `today`.
+pub fn date_in_name(name: &str, today: Date) -> Option<Date> {
+    oldest(&*DAY_PATTERNS, name, today)
+}
+
+/// The first day of the month in a name such as `litigators-2025-11.csv`.
+pub fn month_in_name(name: &str, today: Date) -> Option<Date> {
+    oldest(&*MONTH_PATTERNS, name, today)
+}
+
+fn compile(pattern: &str) -> Regex {
+    let month = "(?<m>jan(?:uary)?|feb(?:ruary)?|mar(?:ch)?|apr(?:il)?|may|june?|july?|aug(?:ust)?|sep(?:t|tember)?|oct(?:ober)?|nov(?:ember)?|dec(?:ember)?)";
+    let pattern = pattern.replace('_', "[-_. ]").replace('Y', r"(?<y>20\d\d)").replace('M', month);
+    let whole = format!(r"(?:^|\D){pattern}(?:\D|$)");
+    RegexBuilder::new(&whole).unicode(false).case_insensitive(true).build().expect("a valid constant")
+}
+
+fn oldest(patterns: &[Regex], name: &str, today: Date) -> Option<Date> {
+    let name = super::base(name).as_bytes();
+    patterns.iter().flat_map(|pattern| pattern.captures_iter(name)).filter_map(|found| date(&found, today)).min()
+}
+
+fn date(found: &Captures<'_>, today: Date) -> Option<Date> {
+    let text = |group| std::str::from_utf8(found.name(group)?.as_bytes()).ok();
+    let (year, month) = (text("y")?.parse().ok()?, text("m")?);
+    let named =
+        || MONTHS.iter().zip(1..).find(|(name, _)| month.to_lowercase().starts_with(**name)).map(|(_, month)| month);
+    let (month, day) = (month.parse().ok().or_else(named)?, text("d").unwrap_or("1").parse().ok()?);
+    let swapped = found.name("swap").and_then(|_| Date::new(year, day, month).ok());
+    match Date::new(year, month, day).ok() {
+        Some(date) if date <= today => Some(date),
+        later => [later, swapped].into_iter().flatten().min(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use jiff::civil::date;
+
+    use super::*;
+
+    const TODAY: Date = date(2026, 3, 20);
+
+    #[test]
+    fn a_date_is_found_in_the_usual_spellings() {
+        for name in [
+            "suers-2025-10-07.csv",
+            "in/2026-01-01/suers_2025_10_7 (1).xlsx",
+            "suers20251007.txt",
+            "20251007031500-full.zip",
+            "v2 2025-10-07T03-15.csv",
+            "TX_10-07-2025.csv",
+            "TX_10072025.csv",
+            "Suers Oct 7, 2025.csv",
+            "suers 7October2025.csv",
+            "2025-10-07_to_2026-01-05.csv",
+        ] {
+            assert_eq!(date_in_name(name, TODAY), Some(date(2025, 10, 7)), "{name}");
+        }
+        assert_eq!(date_in_name("tps 25.10.2025.csv", TODAY), Some(date(2025, 10, 25)));
+        assert_eq!(date_in_name("tps 09.03.2026.csv", TODAY), Some(date(2026, 3, 9)), "September is in the future");
+    }
+
+    #[test]
+    fn other_digits_are_no_date() {
+        for name in [
+            "list.csv",
+            "2015550100.txt",
+            "export-20259999.csv",
+            "201-555-2025.csv",
+            "batch-120251007.csv",
+            "2025-10.csv",
+        ] {
+            assert_eq!(date_in_name(name, TODAY), None, "{name}");
+        }
+        for name in ["suers-2025-10.csv", "Suers October 2025.xlsx"] {
+            assert_eq!(month_in_name(name, TODAY), Some(date(2025, 10, 1)), "{name}");
+        }
+    }
+}

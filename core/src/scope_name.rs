@@ -1,0 +1,163 @@
+//! Names of brands and campaigns, compared the way people mean them.
+//!
+//! Treating two names as the same makes more opt-outs apply, so the comparison errs in that direction.
+
+use std::collections::BTreeMap;
+
+use icu_normalizer::DecomposingNormalizerBorrowed;
+use serde::{Deserialize, Serialize};
+
+/// What programs and spreadsheets send when they have no value, in lowercase without punctuation.
+const PLACEHOLDERS: [&str; 24] = [
+    "undefined",
+    "null",
+    "nil",
+    "none",
+    "nan",
+    "na",
+    "unknown",
+    "unspecified",
+    "unset",
+    "notset",
+    "notapplicable",
+    "empty",
+    "blank",
+    "default",
+    "tbd",
+    "any",
+    "all",
+    "0",
+    "false",
+    "objectobject",
+    "string",
+    "brand",
+    "campaign",
+    "ref",
+];
+
+/// The start and end of a template variable that was not filled in.
+const TEMPLATES: [(&str, &str); 7] =
+    [("{", "}"), ("$", ""), ("%", "%"), ("<", ">"), ("[[", "]]"), ("#{", "}"), ("--A--", "--B--")];
+
+/// Legal forms at the end of a company's name. A longer one comes before any that it ends with.
+const SUFFIXES: [&str; 14] = [
+    "incorporated",
+    "corporation",
+    "company",
+    "limited",
+    "gmbh",
+    "corp",
+    "pllc",
+    "inc",
+    "llc",
+    "llp",
+    "ltd",
+    "plc",
+    "lp",
+    "co",
+];
+
+/// The brands or the campaigns that a tenant has declared: the spelling of each, by its [`key`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DeclaredNames(BTreeMap<String, String>);
+
+/// What all spellings of a name have in common. `None` for a placeholder, or a name without a letter or digit.
+///
+/// It ignores case, accents, Unicode forms, spaces, punctuation, "and", a leading "the" and legal forms. Word boundaries do not
+/// count, because `AcmeInc` is `Acme Inc`.
+pub fn key(name: &str) -> Option<String> {
+    let name = name.trim();
+    if TEMPLATES.iter().any(|(start, end)| name.starts_with(start) && name.ends_with(end)) {
+        return None;
+    }
+    let decomposed = DecomposingNormalizerBorrowed::new_nfkd().normalize_iter(fold_case(name.chars()));
+    let letters: String = fold_case(decomposed).filter(|letter| letter.is_alphanumeric()).collect();
+    if letters.is_empty() || PLACEHOLDERS.contains(&letters.as_str()) {
+        return None;
+    }
+    let joined = letters.replace("and", "");
+    let mut key = joined.strip_prefix("the").unwrap_or(&joined);
+    while let Some(shorter) = SUFFIXES.iter().find_map(|suffix| key.strip_suffix(suffix)) {
+        key = shorter;
+    }
+    Some(if key.is_empty() { letters } else { key.to_owned() })
+}
+
+/// Through uppercase, because some letters have two lowercase forms.
+fn fold_case(letters: impl Iterator<Item = char>) -> impl Iterator<Item = char> {
+    letters.flat_map(char::to_uppercase).flat_map(char::to_lowercase)
+}
+
+impl DeclaredNames {
+    /// The most names of one kind that a tenant can declare.
+    pub const MAX: usize = 500;
+
+    /// The key of a name. `None` if it counts as no name: it is a placeholder, or names are declared and it is not among them.
+    pub fn resolve(&self, name: &str) -> Option<String> {
+        key(name).filter(|key| self.0.is_empty() || self.0.contains_key(key))
+    }
+
+    /// Declares a name, or replaces its spelling. Returns `false` for a placeholder.
+    pub fn insert(&mut self, name: &str) -> bool {
+        key(name).map(|key| self.0.insert(key, name.trim().to_owned())).is_some()
+    }
+
+    /// Removes a name in any spelling.
+    pub fn remove(&mut self, name: &str) {
+        key(name).and_then(|key| self.0.remove(&key));
+    }
+
+    /// The names as they were declared.
+    pub fn spellings(&self) -> impl ExactSizeIterator<Item = &String> {
+        self.0.values()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn spellings_of_one_name_have_one_key_and_other_names_have_others() {
+        let names: [&[&str]; 6] = [
+            &[
+                "Harbor Solar",
+                "harbor-solar, L.L.C.",
+                "HarborSolarLLC",
+                "The Harbor Solar Co., Inc.",
+                "Ｈarbor\u{a0}Solar",
+            ],
+            &["Caf\u{e9} Nord", "Cafe\u{301} Nord GmbH", "CAFE_NORD"],
+            &["Lee & Sons", "Lee and Sons Ltd", "Lee+Sons"],
+            &["O'Neil", "O\u{2019}Neil Corp."],
+            &["Inc", "INC."],
+            &["東京ガス", "東京ｶﾞｽ"],
+        ];
+        let keys = names.map(|spellings| key(spellings[0]).expect("a name"));
+        for (spellings, expected) in names.into_iter().zip(&keys) {
+            assert!(spellings.iter().all(|name| key(name).as_ref() == Some(expected)), "{spellings:?}");
+            assert_eq!(keys.iter().filter(|other| *other == expected).count(), 1, "{spellings:?}");
+        }
+        assert_ne!(key("fall-2026"), key("fall-2027"));
+    }
+
+    #[test]
+    fn placeholders_are_no_names() {
+        for name in
+            ["", "-", "undefined", "NULL", "(none)", "N/A", "#N/A", "[object Object]", "{{ seller }}", "${NAME}", "%s%"]
+        {
+            assert_eq!(key(name), None, "{name}");
+        }
+        assert_eq!(key("--A--campaign_name--B--"), None);
+    }
+
+    #[test]
+    fn once_names_are_declared_any_other_counts_as_none() {
+        let mut names = DeclaredNames::default();
+        assert!(names.resolve("Harbour Solar").is_some());
+        assert!(names.insert("Harbor Solar") && !names.insert("null"));
+        assert!(names.resolve("harbor solar inc").is_some() && names.resolve("Harbour Solar").is_none());
+        names.remove("HARBOR SOLAR");
+        assert_eq!(names, DeclaredNames::default());
+    }
+}

@@ -1,0 +1,88 @@
+//! The tenant settings that need feature level 5.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use jiff::ToSpan;
+use jiff::civil::Date;
+use serde::{Deserialize, Serialize};
+
+use crate::exemption::Exemption;
+use crate::ids::RegistryId;
+use crate::scope_name::DeclaredNames;
+use crate::suppression::{Origin, Scope};
+
+/// A tenant's settings besides its subscriptions, audit policy, rollout and webhooks.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct TenantOptions {
+    /// Why the tenant is suspended, if it is.
+    pub suspended: Option<String>,
+    /// Only for the default tenant: a request that names no tenant is rejected, instead of being for this one.
+    pub require_tenant: bool,
+    /// Shared state and litigation registries that the tenant does without, wherever it is not subscribed to them.
+    pub declines: BTreeSet<RegistryId>,
+    /// Its brands.
+    pub brands: DeclaredNames,
+    /// Its campaigns.
+    pub campaigns: DeclaredNames,
+    /// A consumer's opt-out from one campaign applies to all.
+    pub opt_outs_across_campaigns: bool,
+    /// The exemption sources that have a maximum age, by name.
+    pub exemption_sources: BTreeMap<String, ExemptionSource>,
+}
+
+/// An exemption source whose exemptions apply only while it is imported regularly.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExemptionSource {
+    /// The number of days that an import is valid for.
+    pub max_age_days: u16,
+    /// The UTC date of the last import, or of the day on which the maximum age was set.
+    pub imported_on: Date,
+}
+
+impl TenantOptions {
+    /// Whether nothing is set.
+    pub fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// Whether an opt-out applies to a call. A missing or unrecognized name on either side could be any, so then it applies.
+    pub fn applies(&self, scope: &Scope, origin: Origin, brand: Option<&str>, campaign: Option<&str>) -> bool {
+        let (names, own, of_call) = match scope {
+            Scope::Tenant => return true,
+            Scope::Campaign(_) if origin == Origin::Consumer && self.opt_outs_across_campaigns => return true,
+            Scope::Brand(own) => (&self.brands, own, brand),
+            Scope::Campaign(own) => (&self.campaigns, own, campaign),
+        };
+        let of_call = of_call.and_then(|name| names.resolve(name));
+        of_call.is_none_or(|of_call| names.resolve(own).is_none_or(|own| own == of_call))
+    }
+
+    /// Whether a scope's name is neither a placeholder nor undeclared.
+    pub fn recognizes(&self, scope: &Scope) -> bool {
+        match scope {
+            Scope::Tenant => true,
+            Scope::Brand(name) => self.brands.resolve(name).is_some(),
+            Scope::Campaign(name) => self.campaigns.resolve(name).is_some(),
+        }
+    }
+
+    /// The name of an exemption's source, if that source is past its maximum age.
+    pub fn overdue_source(&self, exemption: &Exemption, today: Date) -> Option<String> {
+        if self.exemption_sources.is_empty() {
+            return None;
+        }
+        Some(exemption.source())
+            .filter(|name| self.exemption_sources.get(name).is_some_and(|source| source.is_overdue(today)))
+    }
+}
+
+impl ExemptionSource {
+    /// The most sources with a maximum age that a tenant can have.
+    pub const MAX: usize = 100;
+
+    /// Whether the last import is too old.
+    pub fn is_overdue(&self, today: Date) -> bool {
+        self.imported_on.saturating_add(i64::from(self.max_age_days).days()) < today
+    }
+}

@@ -1,0 +1,181 @@
+//! A limit of one router that is divided among accounts by the rule in [`dnc_core::share`].
+
+mod turns;
+
+use std::collections::HashMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use dnc_core::catalog::Catalog;
+use dnc_core::ids::TenantId;
+use dnc_core::share::{Claimant, Shortage, Usage};
+use parking_lot::Mutex;
+
+use self::turns::Turns;
+
+/// Who is charged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Account {
+    /// A tenant.
+    Tenant(TenantId),
+    /// The cluster's administrators.
+    Cluster,
+    /// A client that belongs to no tenant.
+    Address(Option<IpAddr>),
+}
+
+/// A rejected claim.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Shortfall {
+    /// What is used up.
+    pub of: Shortage,
+    /// When to retry.
+    pub retry_after: Duration,
+}
+
+/// A limit, and how much of it each account uses.
+#[derive(Debug)]
+pub struct Shares {
+    limit: usize,
+    started: Instant,
+    used: Mutex<Used>,
+}
+
+#[derive(Debug, Default)]
+struct Used {
+    total: Load,
+    /// Only the accounts that have a permit.
+    by_account: HashMap<Account, Load, foldhash::fast::FixedState>,
+}
+
+#[derive(Debug, Default)]
+struct Load {
+    amount: usize,
+    permits: usize,
+    released: u64,
+    turns: Turns,
+}
+
+/// A part of a limit. Dropping it frees that part.
+#[derive(Debug)]
+pub struct Permit {
+    shares: Arc<Shares>,
+    account: Account,
+    claimant: Claimant,
+    amount: usize,
+}
+
+impl Account {
+    /// How much of a limit this account may claim in a cluster.
+    pub fn claimant(self, catalog: &Catalog) -> Claimant {
+        match self {
+            Account::Tenant(_) | Account::Cluster if catalog.tenants.len() <= 1 => Claimant::OnlyTenant,
+            Account::Cluster => Claimant::Cluster,
+            Account::Tenant(_) | Account::Address(_) => Claimant::Tenant,
+        }
+    }
+}
+
+impl Shares {
+    /// A limit of which nothing is in use.
+    pub fn new(limit: usize) -> Arc<Self> {
+        Arc::new(Self { limit, started: Instant::now(), used: Mutex::default() })
+    }
+
+    /// The limit.
+    pub fn limit(&self) -> usize {
+        self.limit
+    }
+
+    /// Claims an amount for an account.
+    pub fn take(self: &Arc<Self>, account: Account, amount: usize, catalog: &Catalog) -> Result<Permit, Shortfall> {
+        let claimant = account.claimant(catalog);
+        self.add(account, claimant, amount, 1)?;
+        Ok(Permit { shares: Arc::clone(self), account, claimant, amount })
+    }
+
+    fn add(&self, account: Account, claimant: Claimant, amount: usize, permits: usize) -> Result<(), Shortfall> {
+        let Used { total, by_account } = &mut *self.used.lock();
+        let own = by_account.get_mut(&account);
+        let usage = Usage { limit: self.limit, total: total.amount, own: own.as_ref().map_or(0, |own| own.amount) };
+        if let Err(of) = usage.check(claimant, amount) {
+            let load = own.filter(|_| of == Shortage::Share).unwrap_or(total);
+            let retry_after = load.turns.next(self.started.elapsed(), load.released, load.permits);
+            return Err(Shortfall { of, retry_after });
+        }
+        for load in [total, by_account.entry(account).or_default()] {
+            load.amount += amount;
+            load.permits += permits;
+        }
+        Ok(())
+    }
+}
+
+impl Permit {
+    /// Increases the permit to at least this amount.
+    pub fn grow_to(&mut self, amount: usize) -> Result<(), Shortfall> {
+        if amount > self.amount {
+            self.shares.add(self.account, self.claimant, amount - self.amount, 0)?;
+            self.amount = amount;
+        }
+        Ok(())
+    }
+}
+
+impl Drop for Permit {
+    fn drop(&mut self) {
+        let Used { total, by_account } = &mut *self.shares.used.lock();
+        let own = by_account.get_mut(&self.account).expect("an account stays until its last permit is dropped");
+        for load in [total, &mut *own] {
+            load.amount -= self.amount;
+            load.permits -= 1;
+            load.released += 1;
+        }
+        if own.permits == 0 {
+            by_account.remove(&self.account);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::Fake;
+
+    const NOISY: Account = Account::Tenant(TenantId(2));
+    const QUIET: Account = Account::Tenant(TenantId(3));
+
+    fn with_tenants(names: &[&str]) -> Catalog {
+        let mut catalog = Fake::founded().shared().known().catalog.clone();
+        for name in names {
+            catalog.apply(dnc_core::catalog::Change::CreateTenant { name: (*name).into(), terms: Default::default() });
+        }
+        catalog
+    }
+
+    fn take_all(shares: &Arc<Shares>, account: Account, catalog: &Catalog) -> Vec<Permit> {
+        std::iter::from_fn(|| shares.take(account, 1, catalog).ok()).collect()
+    }
+
+    #[test]
+    fn a_tenant_is_limited_to_its_share_only_if_there_are_others() {
+        let (shares, several) = (Shares::new(12), with_tenants(&["noisy", "quiet"]));
+        assert_eq!(take_all(&shares, NOISY, &with_tenants(&[])).len(), 12);
+        let held = [NOISY, QUIET, Account::Cluster].map(|account| take_all(&shares, account, &several));
+        assert_eq!(held.each_ref().map(Vec::len), [6, 3, 2]);
+        assert_eq!(shares.take(NOISY, 1, &several).expect_err("over its share").of, Shortage::Share);
+    }
+
+    #[test]
+    fn a_permit_grows_within_the_share_and_frees_all_that_it_had() {
+        let (shares, catalog) = (Shares::new(160), with_tenants(&["noisy"]));
+        let mut permit = shares.take(NOISY, 10, &catalog).expect("free");
+        permit.grow_to(80).expect("within the share");
+        permit.grow_to(20).expect("it has more");
+        assert!(permit.grow_to(81).is_err());
+        drop(permit);
+        let used = shares.used.lock();
+        assert_eq!((used.total.amount, used.by_account.len()), (0, 0));
+    }
+}

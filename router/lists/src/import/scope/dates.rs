@@ -1,0 +1,89 @@
+//! The dates of a load's lists. A list must never look fresher than it is.
+
+use dnc_core::list_name::{date_in_name, month_in_name};
+use dnc_core::registry::{Coverage, Registry, Source};
+use dnc_files::{FileSummary, ListKind};
+use jiff::civil::Date;
+
+use super::{Declaration, Origin, Scope};
+use crate::import::error::Error;
+use crate::import::read::{Lists, ReadFile};
+
+/// The date of one list: the older of the one that is given and the one that the list or its name has.
+pub fn list_date(
+    declaration: &Declaration,
+    file: &ReadFile,
+    list: &FileSummary,
+    must_declare: bool,
+    notes: &mut Vec<String>,
+) -> Result<Date, Error> {
+    let (name, today) = (&list.name, declaration.today);
+    let is_full = list.kind == ListKind::Full;
+    let in_names = |find: fn(&str, Date) -> Option<Date>| {
+        [name, &file.name].into_iter().filter_map(|name| find(name, today)).min()
+    };
+    let own = list.declared.list_date.or_else(|| in_names(date_in_name).filter(|_| is_full));
+    let date = match (declaration.list_date, own) {
+        (Some(given), Some(own)) if given != own => {
+            let older = given.min(own);
+            notes
+                .push(format!("{name}: it says that it is of {own}, and {given} was given: the older counts, {older}"));
+            older
+        }
+        (Some(date), _) | (None, Some(date)) => date,
+        (None, None) if must_declare => {
+            return Err(Error::Coverage(format!(
+                "{name}: its name does not say of which date the list is; name the date"
+            )));
+        }
+        (None, None) if is_full => in_names(month_in_name).map_or(today, |first| first.min(today)),
+        // Changes are no fresher than the last of them.
+        (None, None) => list.times.map_or(today, |times| times.latest.date().min(today)),
+    };
+    // East of UTC, a list can have tomorrow's date. It still has nothing from after today.
+    if date > today.tomorrow().unwrap_or(Date::MAX) {
+        return Err(Error::Coverage(format!(
+            "{name}: the list is dated in the future, {date}; give its real date with --list-date"
+        )));
+    }
+    Ok(if is_full { date.min(today) } else { date })
+}
+
+impl Scope {
+    /// Gives files that were loaded before the date that they had then, unless they declare their own. Returns a note if any did.
+    pub fn keep_dates_of_known_files(&mut self, registry: &Registry, lists: &Lists) -> Option<String> {
+        let declares_date = |file: &&ReadFile| file.lists.iter().all(|list| list.declared.list_date.is_some());
+        let dated: Vec<[u8; 32]> = lists.files.iter().filter(declares_date).map(|file| file.sha256).collect();
+        let loaded = registry.versions.values().filter(|version| version.activated_ms > 0);
+        let coverages: Vec<&Coverage> = loaded.filter_map(|version| Some(&version.content()?.coverage)).collect();
+        let parts: Vec<(Vec<&Source>, &mut Origin)> = match self {
+            _ if lists.kind() != ListKind::Full => return None,
+            Scope::Everywhere(origin) => {
+                let whole = coverages
+                    .iter()
+                    .filter_map(|it| if let Coverage::Everywhere(source) = it { Some(source) } else { None });
+                vec![(whole.collect(), origin)]
+            }
+            Scope::Areas(areas) => areas
+                .iter_mut()
+                .map(|(area, origin)| (coverages.iter().filter_map(|it| it.source(*area)).collect(), origin))
+                .collect(),
+        };
+        let mut kept = None;
+        for (sources, origin) in
+            parts.into_iter().filter(|(_, origin)| !origin.files.iter().all(|(_, hash)| dated.contains(hash)))
+        {
+            let sha256 = origin.source(0).sha256;
+            let before = sources.iter().filter(|source| source.sha256 == sha256).map(|source| source.list_date).max();
+            if let Some(date) = before.filter(|date| *date < origin.list_date) {
+                (origin.list_date, kept) = (date, Some(date));
+            }
+        }
+        kept.map(|date| {
+            format!(
+                "WARNING: this file has the same bytes as the list of {date}, so it keeps that date. Download the current list; or, if the \
+                 publisher's list really is unchanged, import it again with --confirm-unchanged"
+            )
+        })
+    }
+}

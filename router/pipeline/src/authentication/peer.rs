@@ -1,0 +1,57 @@
+//! The client at the other end of a connection.
+
+use std::net::SocketAddr;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use dnc_cluster::shares::Account;
+use parking_lot::Mutex;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use super::Session;
+use crate::Overloaded;
+use crate::admission::count_rejection;
+
+/// The calls to open endpoints, such as health watches, that one connection may have in progress.
+const MAX_OPEN_CALLS: usize = 16;
+
+/// A connection's client.
+pub struct Peer {
+    address: Option<SocketAddr>,
+    /// The last credential and its session, so that the next request with it needs no lookup.
+    pub(super) last: Mutex<Option<(Box<[u8]>, Session)>>,
+    /// The owner of the first valid credential.
+    pub(super) owner: OnceLock<Account>,
+    open_calls: Arc<Semaphore>,
+}
+
+impl Peer {
+    /// The client at this address.
+    pub fn new(address: Option<SocketAddr>) -> Self {
+        Self {
+            address,
+            last: Mutex::default(),
+            owner: OnceLock::new(),
+            open_calls: Arc::new(Semaphore::new(MAX_OPEN_CALLS)),
+        }
+    }
+
+    pub(crate) fn address(&self) -> Option<SocketAddr> {
+        self.address
+    }
+
+    pub(crate) fn owner(&self) -> Option<Account> {
+        self.owner.get().copied()
+    }
+
+    pub(crate) fn open_call(&self) -> Result<OwnedSemaphorePermit, Overloaded> {
+        let permit = Arc::clone(&self.open_calls).try_acquire_owned();
+        permit.inspect_err(|_| count_rejection("anonymous")).map_err(|_| Overloaded::Anonymous(Duration::from_secs(1)))
+    }
+}
+
+impl Default for Peer {
+    fn default() -> Self {
+        Self::new(None)
+    }
+}

@@ -1,0 +1,80 @@
+//! A tenant's settings. The operations for single settings are patches of the same resource.
+
+use dnc_admin::rollout;
+use dnc_admin::tenants::Found;
+use dnc_core::failure::Invalid;
+use dnc_core::ids::TenantId;
+use dnc_core::tenant::ExemptionSource;
+use dnc_proto::v1::{self, TenantSettingsPatch};
+
+use super::{Call, Result};
+use crate::api::catalog;
+
+impl Call {
+    pub async fn get_tenant_settings(
+        &self,
+        tenant: TenantId,
+        _: v1::GetTenantSettingsRequest,
+    ) -> Result<v1::TenantSettings> {
+        Ok(message(&self.tenants.find(tenant)?))
+    }
+
+    pub async fn patch_tenant_settings(
+        &self,
+        tenant: TenantId,
+        patch: TenantSettingsPatch,
+    ) -> Result<v1::TenantSettings> {
+        if patch == (TenantSettingsPatch { edition: patch.edition, keep_held: patch.keep_held, ..Default::default() }) {
+            return Err(Invalid::new("edition", "the patch has no setting; give at least one").into());
+        }
+        Ok(message(&self.tenants.patch(&self.principal()?, tenant, &patch).await?))
+    }
+
+    pub async fn set_audit_policy(
+        &self,
+        tenant: TenantId,
+        request: v1::SetAuditPolicyRequest,
+    ) -> Result<v1::AuditPolicy> {
+        let patch = TenantSettingsPatch { audit: Some(request), ..Default::default() };
+        Ok(dnc_audit::shown_policy(&self.tenants.patch(&self.principal()?, tenant, &patch).await?.tenant().audit))
+    }
+
+    pub async fn set_rollout(&self, tenant: TenantId, request: v1::SetRolloutRequest) -> Result<v1::RegistryStage> {
+        let v1::SetRolloutRequest { registry, stage } = request;
+        let patch = TenantSettingsPatch { rollout: [(registry.clone(), stage)].into(), ..Default::default() };
+        let stage = self.patch_tenant_settings(tenant, patch).await?.rollout.remove(&registry);
+        Ok(v1::RegistryStage { registry, stage: stage.unwrap_or_else(|| rollout::word(None)) })
+    }
+}
+
+fn message(found: &Found) -> v1::TenantSettings {
+    let (catalog, tenant, today) = (&found.known.catalog, found.tenant(), dnc_clock::today());
+    let v1::Tenant { name, holds, requires, edition, declines, suspended, notes, .. } =
+        catalog::tenant(catalog, tenant);
+    let stages = tenant
+        .rollout
+        .iter()
+        .filter_map(|(id, stage)| Some((catalog.registries.get(id)?.name.clone(), stage.to_string())));
+    let source = |(name, source): (&String, &ExemptionSource)| v1::ExemptionSource {
+        name: name.clone(),
+        max_age_days: source.max_age_days.into(),
+        imported_on: source.imported_on.to_string(),
+        overdue: source.is_overdue(today),
+    };
+    v1::TenantSettings {
+        tenant: name,
+        edition,
+        holds,
+        requires,
+        audit: Some(dnc_audit::shown_policy(&tenant.audit)),
+        rollout: stages.collect(),
+        declines,
+        brands: tenant.options.brands.spellings().cloned().collect(),
+        campaigns: tenant.options.campaigns.spellings().cloned().collect(),
+        opt_outs_across_campaigns: tenant.options.opt_outs_across_campaigns,
+        exemption_sources: tenant.options.exemption_sources.iter().map(source).collect(),
+        suspended,
+        require_tenant: tenant.options.require_tenant,
+        notes,
+    }
+}
