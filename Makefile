@@ -26,7 +26,7 @@ SEED ?= 1
 MINUTES ?= 1
 SEEDS ?= 3
 
-.PHONY: help setup areas build dist tools pgo demo test test-upgrade test-upgrade-offline api-test client-test test-console test-helm test-dashboards test-chart deb test-deb test-deb-image image compose-up test-image test-kubernetes lint deny bench bench-compare flame bench-growth bench-opt-outs bench-exemptions bench-audit bench-events bench-scaling bench-national instructions sim chaos chaos-smoke chaos-mutants nightly ci
+.PHONY: help setup areas build dist tools pgo demo test test-upgrade test-upgrade-offline api-test client-test test-console test-helm test-dashboards test-chart deb test-deb test-deb-image image compose-up test-image test-kubernetes lint deny bench bench-compare flame bench-growth bench-opt-outs bench-exemptions bench-audit bench-events bench-scaling bench-national instructions sim chaos chaos-smoke chaos-mutants fuzz nightly ci
 
 help:        ## say what there is
 	@grep -E '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/:.*## +/\t/' | expand -t 22
@@ -189,12 +189,16 @@ chaos-mutants: setup ## bugs planted on purpose, and which scenario finds each o
 	cargo build --release --workspace --bins
 	DNC_TESTS_BINARY=$(DNC)-planted $(CHAOS) mutants --seeds $(SEEDS)
 
+fuzz: setup  ## run each fuzz target. FUZZ_SECONDS=600 to choose how long
+	tools/fuzz.sh $(FUZZ_SECONDS)
+
 nightly:     ## the checks that are too slow for CI: slow tests, upgrades, simulation, API, console, packages, chaos; hours, needs root
 	$(MAKE) test ALL=1
 	$(MAKE) test-upgrade test-upgrade-offline
 	$(MAKE) sim SEEDS=500
 	$(MAKE) api-test EXAMPLES=50 SECONDS_MAX=3600
 	$(MAKE) client-test instructions test-console test-dashboards test-chart test-image test-deb test-deb-image
+	$(MAKE) fuzz
 	$(MAKE) chaos MINUTES=2
 
 ci:          ## what the continuous integration runs

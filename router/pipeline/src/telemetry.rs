@@ -85,7 +85,7 @@ fn begin() {
             counter!("dnc_checks_total", "verdict" => verdict, "api" => api.as_str()).absolute(0);
         }
     }
-    for what in ["request", "connection"] {
+    for what in ["request", "share", "memory", "connection", "anonymous"] {
         counter!("dnc_router_refused_total", "what" => what).absolute(0);
     }
 }

@@ -87,7 +87,7 @@ async fn a_tenant_is_not_cleared_by_a_list_that_it_overlooked_or_by_being_forgot
     office.run("tenant update east --drops plaintiffs")?;
     office.check(&format!("{ANN} --tenant east"), "unknown")?;
 
-    office.run(&format!("exempt add {LISTED} --ground consent --since {} --granted-by web --tenant east", ago(9)))?;
+    office.run(&format!("exempt grant {LISTED} --ground consent --since {} --granted-by web --tenant east", ago(9)))?;
     let forgotten = office.says(&format!("exempt revoke {LISTED} --reason asked"), "tenant east has an exemption")?;
     ensure!(forgotten.contains("no tenant was given"), "{forgotten}");
     for tenant in ["east", "default"] {
@@ -158,7 +158,7 @@ async fn lists_do_not_look_fresher_than_they_are_and_litigators_added_by_hand_st
     office.check(BOB, "listed")?;
     office.says("registry rollback plaintiffs", "0 numbers are no longer listed")?;
     office.says("registry rollback plaintiffs", "1 numbers are no longer listed")?;
-    office.says("registry retire plaintiffs --yes", "49 numbers are no longer listed")?;
+    office.says("registry retire plaintiffs", "49 numbers are no longer listed")?;
     office.dev.end().await
 }
 
@@ -187,7 +187,7 @@ async fn withdrawn_consent_stays_withdrawn_and_a_rejected_file_says_what_stays_e
     office.check(&format!("{LISTED} 3125550101"), "listed")?;
     office.run(&import("tuesday.csv"))?;
     office.check("3125550101", "clear").context("the corrected line is imported")?;
-    office.rejects(&format!("exempt add {LISTED} --ground consent --since 1988-05-02 --granted-by web"), "1991")?;
+    office.rejects(&format!("exempt grant {LISTED} --ground consent --since 1988-05-02 --granted-by web"), "1991")?;
     office.dev.end().await
 }
 
@@ -199,7 +199,7 @@ async fn us_exemptions_do_not_apply_abroad_and_a_jurisdiction_is_understood_or_r
     office.run("registry create tps --type federal --default-country 44")?;
     office.write("tps.txt", "+442079460123\n")?;
     office.run(&format!("import tps.txt --registry tps --covers +44 --list-date {}", ago(1)))?;
-    office.run(&format!("exempt add +442079460123 --ground purchase --since {} --granted-by shop", ago(3)))?;
+    office.run(&format!("exempt grant +442079460123 --ground purchase --since {} --granted-by shop", ago(3)))?;
     office.check("+442079460123", "listed")?;
     office.says("registry show tps -o json", "\"max_age_days\":28")?;
     office.dev.end().await

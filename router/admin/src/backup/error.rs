@@ -19,7 +19,7 @@ pub enum Error {
     UnconfiguredLocation,
     /// The backup has settings that the cluster's feature level does not support.
     #[error(
-        "the backup needs feature level {0}; upgrade all members, run `dnc cluster upgrade --finish`, and restore again"
+        "the backup needs feature level {0}; finish the upgrade (`dnc cluster upgrade`), and restore again"
     )]
     NeedsLevel(u32),
     /// A field is wrong.
