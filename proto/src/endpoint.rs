@@ -90,7 +90,7 @@ include!(concat!(env!("OUT_DIR"), "/endpoints.rs"));
 /// Endpoints that belong to no RPC of `dnc.v1`.
 const OTHERS: &[Endpoint] = &[
     open("POST", "/grpc.health.v1.Health/Check", Weight::Probe),
-    open("POST", "/grpc.health.v1.Health/Watch", Weight::Probe),
+    open("POST", "/grpc.health.v1.Health/Watch", Weight::Subscription),
     Endpoint {
         is_upload: true,
         ..open("POST", "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", Weight::Light)

@@ -66,6 +66,8 @@ async function enter() {
   locked = false;
   await tenants.run();
   if (locked) return;
+  // A cluster can require every request to name its tenant.
+  if (!session.tenant && tenants.value) remember(session.key, 'default');
   show();
   focus();
 }

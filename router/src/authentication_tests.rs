@@ -318,7 +318,7 @@ async fn a_token_ends_by_itself_and_with_the_key_that_signed_it_also_on_open_str
         answers
     };
     // It is taken for some seconds more, since clocks differ; of these two are left.
-    let nearly = token("telephony", None, -8_000);
+    let nearly = token("telephony", Some("default"), -8_000);
     let mut answers = open(client.clone(), &nearly).await;
     let ended = answers.next().await.expect("an end").expect_err("ended");
     assert_eq!(ended.code(), Code::Unauthenticated, "{ended}");
@@ -400,7 +400,7 @@ async fn keys_and_tokens_share_their_tenants_limit_which_holds_up_neither_opt_ou
         }
         assert!(enter("/api/v1/dnc/suppression", &key).is_ok());
     }
-    let other = token("telephony", None, 3_600_000);
+    let other = token("telephony", Some("default"), 3_600_000);
     exhaust(enter(CHECK, &other).expect("another tenant is let in")).await;
     assert!(
         matches!(enter(CHECK, &other), Err(Rejection::Auth(AuthError::TooFast(_)))),

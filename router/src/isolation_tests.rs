@@ -245,7 +245,7 @@ async fn only_cluster_wide_keys_concern_all_tenants() {
 #[tokio::test]
 async fn two_tenants_can_use_the_same_request_id_for_rules_and_each_can_repeat_it() {
     let platform = Platform::new(required());
-    let (admin, request_id) = (platform.key("*", Role::Admin).await, "5d3c1f0a-7b2e-4c11-9a55-0e6f2b8d4c77");
+    let (admin, request_id) = (platform.key("*", Role::Admin).await, "5d3c1f0a7b2e4c119a550e6f2b8d4c77");
     let mut ids = Vec::new();
     for (tenant, pattern) in [("east", "907"), ("west", "808"), ("east", "907"), ("west", "808")] {
         let made = platform
@@ -268,7 +268,7 @@ async fn an_operator_can_tighten_a_tenant_but_not_loosen_it_and_a_tenant_can_do_
         platform.key("*", Role::Compliance).await,
         platform.key("east", Role::Admin).await,
     ];
-    let only_federal = json!({"holds": {"registries": [{"registry": "federal", "all": true}]}});
+    let only_federal = json!({"holds": {"federal": "all"}});
     assert_eq!(platform.status(&operator, "", "PATCH /api/v1/dnc/tenants/east", only_federal.clone()).await, 403);
     for looser in [only_federal, json!({"add_declines": ["plaintiffs"]}), json!({"requires": {"federal": false}})] {
         for key in [&operator, &own] {
@@ -276,7 +276,7 @@ async fn an_operator_can_tighten_a_tenant_but_not_loosen_it_and_a_tenant_can_do_
         }
         assert_eq!(platform.status(&compliance, "east", SETTINGS, looser.clone()).await, 200, "{looser}");
     }
-    let tighter = json!({"holds": {"everything": true}, "requires": {"federal": true}});
+    let tighter = json!({"holds": "everything", "requires": {"federal": true}});
     assert_eq!(platform.status(&own, "", SETTINGS, tighter.clone()).await, 403);
     assert_eq!(platform.send(&operator, "east", SETTINGS, tighter).await.body["declines"], json!([]));
     let lax = json!({"name": "north", "requires": {"federal": false}});

@@ -126,8 +126,7 @@ fn a_list_is_fresh_on_its_31st_day_and_stale_on_its_32nd() {
     assert_eq!(at(date(2026, 12, 10)), Verdict::Clear);
     assert_eq!(at(date(2026, 12, 11)), Verdict::Unknown(Cause::Stale));
     assert_eq!(at(date(2027, 12, 11)), Verdict::Unknown(Cause::Stale));
-    // A list dated tomorrow, by a clock that is behind.
-    assert_eq!(at(date(2026, 11, 8)), Verdict::Clear);
+    assert_eq!(at(date(2026, 11, 8)), Verdict::Unknown(Cause::Stale), "a list dated in the future clears nobody");
 }
 
 #[test]

@@ -175,7 +175,7 @@ async fn one_tenant_leaves_places_to_the_others() {
     let (events, other) =
         (events(&fake, &EventOptions { max_subscribers: 5, ..EventOptions::default() }), fake.tenant("other"));
     let taken: Vec<_> = (0..5).filter_map(|_| events.subscribe(DEFAULT_TENANT_ID, &by).ok()).collect();
-    assert!(taken.len() == 4 && events.subscribe(other, &by).is_ok());
+    assert!(taken.len() == 3 && events.subscribe(other, &by).is_ok());
 }
 
 #[tokio::test(start_paused = true)]

@@ -228,7 +228,10 @@ async fn requests_beyond_the_limit_are_rejected_with_a_retry_time_but_probes_are
 async fn a_rollout_lets_a_listed_number_pass_but_never_past_a_policy() {
     let (fake, odd) = (cluster(), "2015550103");
     fake.judge(number(odd), listed("federal"));
-    let registry = fake.known().catalog.registry_named("federal").expect("founded").id;
+    let mut catalog = fake.known().catalog.clone();
+    dnc_cluster::testing::activate(&mut catalog);
+    let registry = catalog.registry_named("federal").expect("founded").id;
+    fake.begin_with(catalog);
     fake.change(Change::SetRollout { tenant: DEFAULT_TENANT_ID, registry, stage: "shadow".parse().ok() });
     for (policies, expected) in [(Vec::new(), true), (vec![Box::new(OddNumbers) as Box<dyn Policy>], false)] {
         let decision = context(&pipeline_with(&fake, policies)).gate(number(odd)).await.expect("checked");

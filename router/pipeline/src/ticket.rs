@@ -46,7 +46,7 @@ pub(crate) struct TicketData {
     is_check: bool,
     memory: Mutex<Option<Permit>>,
     _slot: Option<Permit>,
-    _open_call: Option<OwnedSemaphorePermit>,
+    _watch: Option<OwnedSemaphorePermit>,
 }
 
 // === impl Ticket ===
@@ -63,6 +63,8 @@ impl Ticket {
             return Err(TenantError::Suspended.into());
         }
         let account = account(endpoint, tenant.ok(), session.as_ref(), &head);
+        let is_anonymous_watch = (endpoint.access, endpoint.weight) == (Access::Open, Weight::Subscription)
+            && stages.connections.is_anonymous(head.peer);
         let is_for_tenant = endpoint.takes_tenant && tenant.is_ok();
         let tenant_name = is_for_tenant.then(|| match (of_key, named) {
             (Some(name), _) => name.clone(),
@@ -70,7 +72,7 @@ impl Ticket {
             (None, None) => HeaderValue::from_static(DEFAULT_TENANT),
         });
         Ok(Self(Arc::new(TicketData {
-            _open_call: (endpoint.access == Access::Open).then(|| head.peer.open_call()).transpose()?,
+            _watch: is_anonymous_watch.then(|| head.peer.watch()).transpose()?,
             _slot: endpoint
                 .weight
                 .takes_slot()

@@ -18,9 +18,7 @@ pub enum Error {
     #[error("only an admin key may use a backup location that is not under the router's backup.place or sync.places")]
     UnconfiguredLocation,
     /// The backup has settings that the cluster's feature level does not support.
-    #[error(
-        "the backup needs feature level {0}; finish the upgrade (`dnc cluster upgrade`), and restore again"
-    )]
+    #[error("the backup needs feature level {0}; finish the upgrade (`dnc cluster upgrade`), and restore again")]
     NeedsLevel(u32),
     /// A field is wrong.
     #[error(transparent)]

@@ -55,9 +55,7 @@ pub enum Error {
     )]
     Shortens,
     /// The cluster's feature level is too low.
-    #[error(
-        "this setting needs feature level {TENANT_ISOLATION}; `dnc cluster upgrade` shows what is left to do"
-    )]
+    #[error("this setting needs feature level {TENANT_ISOLATION}; `dnc cluster upgrade` shows what is left to do")]
     NotUpgraded,
     /// It is not decided, or not everywhere.
     #[error(transparent)]

@@ -4,12 +4,37 @@ use std::sync::Arc;
 
 use dnc_core::catalog::{Catalog, Change, Decision, Founding, NewRegistry, Node, NodeAddresses, ShardMap};
 use dnc_core::ids::TenantId;
-use dnc_core::registry::{RegistryKind, Settings};
+use dnc_core::registry::{Content, Coverage, LoadReport, RegistryKind, Settings, Source};
 use dnc_core::release::{LEVEL, Release};
 use dnc_core::tenant::Terms;
 use dnc_meta_client::CatalogCache;
 
 use super::{Fake, SHARDS};
+
+/// Loads and activates one more federal list, of today.
+pub fn activate(catalog: &mut Catalog) {
+    let registry = catalog.registry_named("federal").expect("made").id;
+    let from = catalog.active(registry);
+    let load = u128::from(catalog.next.version) + 1;
+    let begun = catalog.apply(Change::BeginVersion { registry, load, now_ms: 0 });
+    let Decision::Version { id: version, .. } = begun else {
+        panic!("not begun: {begun:?}");
+    };
+    let list =
+        Source { list_date: dnc_clock::today(), file: "all.txt".into(), sha256: [0; 32], numbers: 0, changed: None };
+    let content = Content {
+        coverage: Coverage::Everywhere(list),
+        numbers: 0,
+        by_area: Default::default(),
+        checksum: 0,
+        additions: Default::default(),
+        unconfirmed: Default::default(),
+        report: LoadReport::default(),
+    };
+    catalog.apply(Change::SealVersion { registry, version, content });
+    let activated = catalog.apply(Change::Activate { registry, version, from, now_ms: 0 });
+    assert!(matches!(activated, Decision::Done { .. }), "{activated:?}");
+}
 
 impl Fake {
     /// Knows no catalog.

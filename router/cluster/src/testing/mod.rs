@@ -28,6 +28,7 @@ pub use dnc_read::samples::{clear, listed, number};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+pub use self::catalog::activate;
 use self::faults::Faults;
 pub use self::faults::{Lost, Written};
 use self::responses::Responses;

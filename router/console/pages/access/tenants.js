@@ -1,6 +1,6 @@
 import { call } from '../../api.js';
 import { pairs } from '../../format.js';
-import { field, form, outcome, shown, submit, table } from '../../ui.js';
+import { field, form, note, outcome, shown, submit, table } from '../../ui.js';
 
 /** @param {Page} page */
 export default function tenants(page) {
@@ -24,6 +24,7 @@ export default function tenants(page) {
       'Must be covered by': ({ requires }) =>
         [requires.federal && 'a federal registry', pairs(requires.registries)].filter(Boolean).join(' · ') || 'nothing',
     }),
+    tenants.flatMap((it) => it.notes ?? []).map((text) => note('warn', text)),
     form(
       (fields) => creating.once(fields),
       field('Name of a new tenant', 'name', { required: true }),

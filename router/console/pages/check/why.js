@@ -13,7 +13,7 @@ function listLine(list) {
 }
 
 /** @param {Api.Answer} answer */
-export function why({ verdict, evidence, exemption, missing = [], unknown_cause: cause }) {
+export function why({ verdict, evidence, exemption, missing = [], notes = [], unknown_cause: cause }) {
   // Only of CLEAR is it sure that all was looked at.
   const none = verdict === 'CLEAR' ? 'None.' : 'The answer names none.';
   const finding = (/** @type {unknown} */ name, /** @type {unknown} */ id) =>
@@ -30,7 +30,7 @@ export function why({ verdict, evidence, exemption, missing = [], unknown_cause:
     Exemptions: exemption
       ? [html`<p><b>${exemption.ground}</b> lifts the listing <code>${exemption.id}</code></p>`]
       : [],
-    'Missing lists': lacks,
+    'Missing lists': [...lacks, ...notes.map((it) => html`<p>${badge('info', 'note')} ${it}</p>`)],
   };
   const step = (/** @type {[string, unknown[]]} */ [name, lines]) =>
     html`<li><h3>${name}</h3><div>${lines.length ? lines : hint(name === 'Exemptions' ? 'None applied.' : none)}</div></li>`;

@@ -43,6 +43,10 @@ impl Connections {
         Arc::new(Self { limit, needs_keys, open: Mutex::default() })
     }
 
+    pub fn is_anonymous(&self, peer: &Peer) -> bool {
+        self.needs_keys && peer.owner().is_none()
+    }
+
     pub fn admit(self: &Arc<Self>, address: Option<SocketAddr>, catalog: &Catalog) -> Option<ConnectionSlot> {
         let mut open = self.open.lock();
         if open.by_age.len() >= self.limit {
@@ -73,7 +77,7 @@ impl Open {
 impl ConnectionSlot {
     /// Whether keys are required and this connection has never sent a valid one.
     pub fn is_anonymous(&self) -> bool {
-        self.connections.needs_keys && self.peer.owner().is_none()
+        self.connections.is_anonymous(&self.peer)
     }
 }
 

@@ -12,8 +12,8 @@ use super::Session;
 use crate::Overloaded;
 use crate::admission::count_rejection;
 
-/// The calls to open endpoints, such as health watches, that one connection may have in progress.
-const MAX_OPEN_CALLS: usize = 16;
+/// The health watches that a connection may have before it authenticates.
+const MAX_WATCHES: usize = 16;
 
 /// A connection's client.
 pub struct Peer {
@@ -22,18 +22,13 @@ pub struct Peer {
     pub(super) last: Mutex<Option<(Box<[u8]>, Session)>>,
     /// The owner of the first valid credential.
     pub(super) owner: OnceLock<Account>,
-    open_calls: Arc<Semaphore>,
+    watches: Arc<Semaphore>,
 }
 
 impl Peer {
     /// The client at this address.
     pub fn new(address: Option<SocketAddr>) -> Self {
-        Self {
-            address,
-            last: Mutex::default(),
-            owner: OnceLock::new(),
-            open_calls: Arc::new(Semaphore::new(MAX_OPEN_CALLS)),
-        }
+        Self { address, last: Mutex::default(), owner: OnceLock::new(), watches: Arc::new(Semaphore::new(MAX_WATCHES)) }
     }
 
     pub(crate) fn address(&self) -> Option<SocketAddr> {
@@ -44,8 +39,8 @@ impl Peer {
         self.owner.get().copied()
     }
 
-    pub(crate) fn open_call(&self) -> Result<OwnedSemaphorePermit, Overloaded> {
-        let permit = Arc::clone(&self.open_calls).try_acquire_owned();
+    pub(crate) fn watch(&self) -> Result<OwnedSemaphorePermit, Overloaded> {
+        let permit = Arc::clone(&self.watches).try_acquire_owned();
         permit.inspect_err(|_| count_rejection("anonymous")).map_err(|_| Overloaded::Anonymous(Duration::from_secs(1)))
     }
 }

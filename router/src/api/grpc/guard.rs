@@ -22,6 +22,8 @@ const MAX_OPEN_BYTES: usize = 64 << 10;
 /// How long a client may send nothing: in a stream of a guarded method, and otherwise.
 const STREAM_IDLE: Duration = Duration::from_secs(3_600);
 const IDLE: Duration = Duration::from_secs(30);
+/// A probe takes no slot, so only this limits how many of them can stall.
+const PROBE_IDLE: Duration = Duration::from_secs(1);
 
 /// A request body that yields only whole messages that are within their method's limits.
 pub struct GuardedBody {
@@ -107,7 +109,11 @@ impl GuardedBody {
     }
 
     fn poll_idle(&mut self, context: &mut Context<'_>) -> Poll<Status> {
-        let limit = if self.endpoint.is_upload && self.endpoint.access != Access::Open { STREAM_IDLE } else { IDLE };
+        let limit = match self.endpoint {
+            Endpoint { weight: Weight::Probe, .. } => PROBE_IDLE,
+            Endpoint { is_upload: true, access: Access::Guarded(..), .. } => STREAM_IDLE,
+            _ => IDLE,
+        };
         let idle = self.idle.get_or_insert_with(|| Box::pin(sleep(limit)));
         if !std::mem::replace(&mut self.is_waiting, true) {
             idle.as_mut().reset(Instant::now() + limit);

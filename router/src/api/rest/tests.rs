@@ -389,7 +389,7 @@ async fn a_tenant_that_takes_all_that_it_can_leaves_room_for_another() {
     let state = State::new(fake.shared(), Arc::new(options), CancellationToken::new());
     let app = router(state, Arc::new(String::new));
     let ask = async |tenant: Option<&'static str>| {
-        let mut request = get("/api/v1/dnc/registries");
+        let mut request = get("/api/v1/dnc/settings");
         tenant.map(|name| request.headers_mut().insert(TENANT_KEY, HeaderValue::from_static(name)));
         app.clone().oneshot(request).await.expect("infallible")
     };

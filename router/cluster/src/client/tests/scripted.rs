@@ -8,7 +8,7 @@ use dnc_core::catalog::{Catalog, Change, Decision, Founding, NodeAddresses, Shar
 use dnc_core::codec;
 use dnc_core::command::ShardReply;
 use dnc_core::ids::NodeId;
-use dnc_core::registry::{Content, Coverage, LoadReport, RegistryKind, Settings, Source};
+use dnc_core::registry::{RegistryKind, Settings};
 use dnc_core::verdict::LiveFinding;
 use dnc_meta_client::check_channel::Answering;
 use dnc_meta_client::{CatalogCache, MetaClient, check_channel, nodes};
@@ -23,6 +23,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::{Request, Response, Status};
 
 use crate::ClusterClient;
+pub use crate::testing::activate;
 
 /// The cluster of all of them.
 const CLUSTER: u128 = 7;
@@ -199,30 +200,6 @@ pub fn founded(addresses: &[&str]) -> Catalog {
     change(&mut catalog, Change::CreateRegistry(internal));
     activate(&mut catalog);
     catalog
-}
-
-/// Loads and activates one more federal list, of today.
-pub fn activate(catalog: &mut Catalog) {
-    let registry = catalog.registry_named("federal").expect("made").id;
-    let from = catalog.active(registry);
-    let load = u128::from(catalog.next.version) + 1;
-    let begun = change(catalog, Change::BeginVersion { registry, load, now_ms: 0 });
-    let Decision::Version { id: version, .. } = begun else {
-        panic!("not begun: {begun:?}");
-    };
-    let list =
-        Source { list_date: dnc_clock::today(), file: "all.txt".into(), sha256: [0; 32], numbers: 0, changed: None };
-    let content = Content {
-        coverage: Coverage::Everywhere(list),
-        numbers: 0,
-        by_area: Default::default(),
-        checksum: 0,
-        additions: Default::default(),
-        unconfirmed: BTreeSet::new(),
-        report: LoadReport::default(),
-    };
-    change(catalog, Change::SealVersion { registry, version, content });
-    change(catalog, Change::Activate { registry, version, from, now_ms: 0 });
 }
 
 fn change(catalog: &mut Catalog, change: Change) -> Decision {
