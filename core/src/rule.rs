@@ -227,6 +227,11 @@ impl RuleSet {
         self.rules.is_empty()
     }
 
+    /// Whether the tenant has regular expressions of its own.
+    pub fn has_regexes(&self, tenant: TenantId) -> bool {
+        self.regexes.has(tenant)
+    }
+
     /// The rules that list this number for this tenant, in the order of their ids.
     pub fn matching(&self, number: PhoneNumber, tenant: TenantId) -> Vec<&Rule> {
         if self.rules.is_empty() {

@@ -8,7 +8,11 @@ use icu_normalizer::DecomposingNormalizerBorrowed;
 use serde::{Deserialize, Serialize};
 
 /// What programs and spreadsheets send when they have no value, in lowercase without punctuation.
-const PLACEHOLDERS: [&str; 24] = [
+const PLACEHOLDERS: [&str; 28] = [
+    "allbrands",
+    "anybrand",
+    "allcampaigns",
+    "anycampaign",
     "undefined",
     "null",
     "nil",
@@ -35,12 +39,23 @@ const PLACEHOLDERS: [&str; 24] = [
     "ref",
 ];
 
-/// The start and end of a template variable that was not filled in.
-const TEMPLATES: [(&str, &str); 7] =
-    [("{", "}"), ("$", ""), ("%", "%"), ("<", ">"), ("[[", "]]"), ("#{", "}"), ("--A--", "--B--")];
+/// The start and end of a spreadsheet's error, a database's null, or a template variable that was not filled in.
+const TEMPLATES: [(&str, &str); 10] = [
+    ("#", "!"),
+    ("#", "?"),
+    ("\\N", ""),
+    ("{", "}"),
+    ("$", ""),
+    ("%", "%"),
+    ("<", ">"),
+    ("[[", "]]"),
+    ("#{", "}"),
+    ("--A--", "--B--"),
+];
 
-/// Legal forms at the end of a company's name. A longer one comes before any that it ends with.
-const SUFFIXES: [&str; 14] = [
+/// An article and legal forms at the end of a company's name. A longer one comes before any that it ends with.
+const SUFFIXES: [&str; 15] = [
+    "the",
     "incorporated",
     "corporation",
     "company",
@@ -66,7 +81,7 @@ pub struct DeclaredNames(BTreeMap<String, String>);
 /// It ignores case, accents, Unicode forms, spaces, punctuation, "and", a leading "the" and legal forms. Word boundaries do not
 /// count, because `AcmeInc` is `Acme Inc`.
 pub fn key(name: &str) -> Option<String> {
-    let name = name.trim();
+    let name = repaired(name.trim());
     if TEMPLATES.iter().any(|(start, end)| name.starts_with(start) && name.ends_with(end)) {
         return None;
     }
@@ -81,6 +96,13 @@ pub fn key(name: &str) -> Option<String> {
         key = shorter;
     }
     Some(if key.is_empty() { letters } else { key.to_owned() })
+}
+
+/// A name without trademark signs, HTML's `&amp;`, and the damage of reading UTF-8 as Latin-1.
+fn repaired(name: &str) -> String {
+    let latin1: Option<Vec<u8>> = name.chars().map(|letter| u8::try_from(letter).ok()).collect();
+    let decoded = latin1.and_then(|bytes| String::from_utf8(bytes).ok());
+    decoded.as_deref().unwrap_or(name).replace(['\u{2122}', '\u{2120}'], "").replace("&amp;", "&")
 }
 
 /// Through uppercase, because some letters have two lowercase forms.
@@ -127,8 +149,8 @@ mod tests {
                 "The Harbor Solar Co., Inc.",
                 "Ｈarbor\u{a0}Solar",
             ],
-            &["Caf\u{e9} Nord", "Cafe\u{301} Nord GmbH", "CAFE_NORD"],
-            &["Lee & Sons", "Lee and Sons Ltd", "Lee+Sons"],
+            &["Caf\u{e9} Nord", "Cafe\u{301} Nord GmbH", "CAFE_NORD", "Caf\u{c3}\u{a9} Nord\u{2122}"],
+            &["Lee & Sons", "Lee and Sons Ltd", "Lee+Sons", "Lee &amp; Sons, The"],
             &["O'Neil", "O\u{2019}Neil Corp."],
             &["Inc", "INC."],
             &["東京ガス", "東京ｶﾞｽ"],
@@ -148,7 +170,9 @@ mod tests {
         {
             assert_eq!(key(name), None, "{name}");
         }
-        assert_eq!(key("--A--campaign_name--B--"), None);
+        for name in ["--A--campaign_name--B--", "#DIV/0!", "#NAME?", "\\N", "All Brands"] {
+            assert_eq!(key(name), None, "{name}");
+        }
     }
 
     #[test]

@@ -198,6 +198,11 @@ pub fn judge(number: PhoneNumber, findings: &Findings, view: &View, asker: &Call
         }
         search.note(registry);
     }
+    for registry in
+        view.registries.iter().filter(|registry| registry.active.is_none() && registry.is_undecided_by(tenant))
+    {
+        search.note_undecided(registry);
+    }
     let (mut lacking, waivers) = search.finish();
     lacking.retain(|list| missing.iter().all(|known| known.registry != list.registry));
     missing.extend(lacking);

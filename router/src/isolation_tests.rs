@@ -152,14 +152,14 @@ async fn heavy_requests_of_one_tenant_run_one_at_a_time_and_do_not_hold_up_anoth
     let platform = Platform::new(required());
     let (east, west) = (platform.key("east", Role::Admin).await, platform.key("west", Role::Admin).await);
     let running = Arc::new(AtomicUsize::new(0));
-    let (started, mut starts) = tokio::sync::mpsc::unbounded_channel();
-    let (release, released) = std::sync::mpsc::channel::<()>();
+    let (started, mut starts) = tokio::sync::mpsc::channel(3);
+    let (release, released) = std::sync::mpsc::sync_channel::<()>(3);
     let released = Arc::new(std::sync::Mutex::new(released));
     let tasks = [(); 3].map(|()| {
         let (ticket, running, started, released) =
             (platform.check_ticket(&east).unwrap(), running.clone(), started.clone(), released.clone());
         let work = async move {
-            started.send(running.fetch_add(1, Ordering::SeqCst)).unwrap();
+            started.try_send(running.fetch_add(1, Ordering::SeqCst)).unwrap();
             tokio::task::block_in_place(|| released.lock().unwrap().recv()).unwrap();
             running.fetch_sub(1, Ordering::SeqCst);
         };
@@ -367,6 +367,7 @@ async fn responses_name_their_tenant_and_the_cluster_can_require_requests_to_nam
             }
         }
     }
+    assert_eq!(platform.status(&admin, "", "POST /api/v1/dnc/suppression?tenant=east", opt_out()).await, 400);
     assert_eq!(platform.status(&admin, "", SETTINGS, json!({"require_tenant": true})).await, 200);
     assert_eq!(platform.status(&admin, "", CHECK_ROUTE, Value::Null).await, 400);
     assert_eq!(platform.status(&admin, "", "POST /api/v1/dnc/suppression", opt_out()).await, 400);
@@ -423,10 +424,9 @@ async fn direct_dispatch_and_the_router_give_the_same_responses() {
                     .await;
                 reply.headers.remove("x-request-id");
                 reply.headers.remove("content-length");
-                reply
-                    .body
-                    .as_object_mut()
-                    .map(|body| body.retain(|name, _| name != "request_id" && name != "checked_at"));
+                if let Some(body) = reply.body.as_object_mut() {
+                    body.retain(|name, _| name != "request_id" && name != "checked_at");
+                }
                 replies.push((reply.status, reply.headers, reply.body));
             }
             assert_eq!(replies[0], replies[1], "{route} {phone}");

@@ -1,11 +1,14 @@
 //! `DNC_` variables as settings.
 
-use figment::value::{Dict, Map, Value};
+use figment::providers::{Format, Toml};
+use figment::value::{Dict, Map, Tag, Value};
 use figment::{Metadata, Profile, Provider};
 
 const PREFIX: &str = "DNC_";
 /// Stands for the dot of a nested key: `DNC_RAFT__HEARTBEAT_MS` is `raft.heartbeat_ms`.
 const NESTED: &str = "__";
+
+static TEXT: Value = Value::String(Tag::Default, String::new());
 
 /// The settings that variables give.
 pub struct Variables(Dict);
@@ -40,7 +43,9 @@ impl Provider for Variables {
 fn find<'a>(known: &'a Dict, path: &[&str]) -> Option<&'a Value> {
     let (first, rest) = path.split_first()?;
     match (known.get(*first)?, rest) {
-        (Value::Dict(..), []) => None,
+        // A table that is empty by default takes any keys, whole or one by one.
+        (table @ Value::Dict(_, inner), []) => inner.is_empty().then_some(table),
+        (Value::Dict(_, inner), [_]) if inner.is_empty() => Some(&TEXT),
         (value, []) => Some(value),
         (Value::Dict(_, inner), rest) => find(inner, rest),
         _ => None,
@@ -66,6 +71,12 @@ fn value(text: &str, expected: &Value) -> Value {
             let parts: Vec<Value> =
                 text.split(',').map(str::trim).filter(|part| !part.is_empty()).map(Value::from).collect();
             Value::from(parts)
+        }
+        // An inline TOML table. Anything else stays a text, and is rejected where the setting is typed.
+        Value::Dict(..) => {
+            let table =
+                Toml::from_str::<Dict>(&format!("table = {text}")).ok().and_then(|mut parsed| parsed.remove("table"));
+            table.unwrap_or_else(|| Value::from(text))
         }
         // Reads numbers and truth values; what is neither stays a text, and is refused where the setting is typed.
         _ => text.parse().expect("parsing a value falls back to text"),

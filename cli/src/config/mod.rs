@@ -63,6 +63,8 @@ fn unknown_key(given: &Dict, known: &Dict, parent: &str) -> Option<String> {
             return Some(full);
         };
         if let (Value::Dict(_, given), Value::Dict(_, known)) = (value, expected)
+            // A table that is empty by default takes any keys.
+            && !known.is_empty()
             && let Some(found) = unknown_key(given, known, &format!("{full}."))
         {
             return Some(found);
@@ -202,6 +204,19 @@ mod tests {
         };
         let (_, settings) = sources.load(Process { listen: "a:1".into() }, Settings::default())?;
         Ok(settings)
+    }
+
+    #[test]
+    fn a_role_map_is_read_from_the_file_and_from_variables() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("router.toml");
+        std::fs::write(&path, "[jwt.role_map]\n\"Floor Leads\" = \"compliance\"").unwrap();
+        let variables =
+            [("DNC_JWT__ROLE_MAP", r#"{ "ops.Team" = "operator" }"#), ("DNC_JWT__ROLE_MAP__AGENTS", "telephony")];
+        let variables = variables.map(|(name, value)| (name.into(), value.into())).into();
+        let sources = Sources { file: Some(&path), variables, flags: Dict::new() };
+        let (_, options) = sources.load(Process { listen: "a:1".into() }, dnc_router::Options::default()).unwrap();
+        assert_eq!(Vec::from_iter(options.jwt.role_map.keys()), ["Floor Leads", "agents", "ops.Team"]);
     }
 
     #[test]

@@ -175,8 +175,8 @@ pub enum ShardRefusal {
     Overtaken,
     /// An exemption that an earlier file of its source withdrew.
     #[error(
-        "not applied: a newer file withdrew this exemption, dated {0}. Restoring it needs a later date, `restore_withdrawn` in an \
-         import, or `force` for a single number"
+        "not applied: a newer file withdrew this exemption, dated {0}. Restoring it needs a later date, --restore-withdrawn in an \
+         import, or --force for a single number"
     )]
     Withdrawn(Date),
 }

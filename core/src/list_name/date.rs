@@ -17,22 +17,35 @@ const DAYS: [&str; 7] = [
     r"(?<d>\d\d?)(?:st|nd|rd|th)?_?M_?Y",
     r"Y_?M_?(?<d>\d\d?)",
 ];
-const WHOLE_MONTHS: [&str; 2] = [r"Y_(?<m>\d\d)", r"M_?Y"];
+/// Dates with a two-digit year. They look like times and versions too, so they count only in a name without a full year.
+const SHORT_DAYS: [&str; 2] = [r"(?<m>\d\d?)\x2D(?<d>\d\d?)\x2D(?<y>[23]\d)(?<swap>)", r"(?<d>\d\d?)_?M_?(?<y>[23]\d)"];
+/// Months, and quarters (`q`).
+const PERIODS: [&str; 6] =
+    [r"Y_(?<m>\d\d)", r"Y(?<m>\d\d)", r"(?<m>\d\d)_Y", r"M_?Y", r"Q(?<q>[1-4])_?Y", r"Y_?Q(?<q>[1-4])"];
 
 static DAY_PATTERNS: LazyLock<[Regex; 7]> = LazyLock::new(|| DAYS.map(compile));
-static MONTH_PATTERNS: LazyLock<[Regex; 2]> = LazyLock::new(|| WHOLE_MONTHS.map(compile));
+static SHORT_DAY_PATTERNS: LazyLock<[Regex; 2]> = LazyLock::new(|| SHORT_DAYS.map(compile));
+static PERIOD_PATTERNS: LazyLock<[Regex; 6]> = LazyLock::new(|| PERIODS.map(compile));
 
 /// The date in a name such as `litigators-2025-11-09.csv` or `TX_11092025.zip`.
 ///
 /// Of several dates this is the oldest, because a list must not look fresher than it is. `03-09-2026` is read in US order, unless that
 /// is invalid or after `today`.
 pub fn date_in_name(name: &str, today: Date) -> Option<Date> {
-    oldest(&*DAY_PATTERNS, name, today)
+    let short =
+        || oldest(&*SHORT_DAY_PATTERNS, name, today).filter(|date| *date <= today && period_in_name(name).is_none());
+    oldest(&*DAY_PATTERNS, name, today).or_else(short)
 }
 
-/// The first day of the month in a name such as `litigators-2025-11.csv`.
-pub fn month_in_name(name: &str, today: Date) -> Option<Date> {
-    oldest(&*MONTH_PATTERNS, name, today)
+/// The first and last day of the month or quarter in a name such as `litigators-2025-11.csv` or `TX_Q3_2025.zip`.
+pub fn period_in_name(name: &str) -> Option<(Date, Date)> {
+    let period = |found: Captures<'_>| {
+        let first = date(&found, Date::MAX)?;
+        let last_month = first.month() + if found.name("q").is_some() { 2 } else { 0 };
+        Some((first, Date::new(first.year(), last_month, 1).ok()?.last_of_month()))
+    };
+    let name = super::base(name).as_bytes();
+    PERIOD_PATTERNS.iter().flat_map(|pattern| pattern.captures_iter(name)).filter_map(period).min()
 }
 
 fn compile(pattern: &str) -> Regex {
@@ -49,7 +62,11 @@ fn oldest(patterns: &[Regex], name: &str, today: Date) -> Option<Date> {
 
 fn date(found: &Captures<'_>, today: Date) -> Option<Date> {
     let text = |group| std::str::from_utf8(found.name(group)?.as_bytes()).ok();
-    let (year, month) = (text("y")?.parse().ok()?, text("m")?);
+    let year = 2_000 + text("y")?.parse::<i16>().ok()? % 100;
+    if let Some(quarter) = text("q") {
+        return Date::new(year, quarter.parse::<i8>().ok()? * 3 - 2, 1).ok();
+    }
+    let month = text("m")?;
     let named =
         || MONTHS.iter().zip(1..).find(|(name, _)| month.to_lowercase().starts_with(**name)).map(|(_, month)| month);
     let (month, day) = (month.parse().ok().or_else(named)?, text("d").unwrap_or("1").parse().ok()?);
@@ -78,6 +95,9 @@ mod tests {
             "v2 2025-10-07T03-15.csv",
             "TX_10-07-2025.csv",
             "TX_10072025.csv",
+            "TX_10-7-25.csv",
+            "suers_7-Oct-25.csv",
+            "2025-10-07_09-30-21.csv",
             "Suers Oct 7, 2025.csv",
             "suers 7October2025.csv",
             "2025-10-07_to_2026-01-05.csv",
@@ -100,8 +120,9 @@ mod tests {
         ] {
             assert_eq!(date_in_name(name, TODAY), None, "{name}");
         }
-        for name in ["suers-2025-10.csv", "Suers October 2025.xlsx"] {
-            assert_eq!(month_in_name(name, TODAY), Some(date(2025, 10, 1)), "{name}");
+        for name in ["suers-2025-10.csv", "Suers October 2025.xlsx", "s_202510.txt", "s_10_2025.txt"] {
+            assert_eq!(period_in_name(name), Some((date(2025, 10, 1), date(2025, 10, 31))), "{name}");
         }
+        assert_eq!(period_in_name("tx_q2_2025.zip"), Some((date(2025, 4, 1), date(2025, 6, 30))));
     }
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
-pub use self::date::{date_in_name, month_in_name};
+pub use self::date::{date_in_name, period_in_name};
 pub use self::pattern::{BadNamePattern, NamePattern};
 use crate::area::Area;
 

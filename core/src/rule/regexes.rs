@@ -68,6 +68,11 @@ impl Regexes {
         }
     }
 
+    /// Whether a tenant has any of its own.
+    pub fn has(&self, tenant: TenantId) -> bool {
+        self.0.contains_key(&Some(tenant))
+    }
+
     fn of(&self, owner: Option<TenantId>) -> &[Group] {
         self.0.get(&owner).map_or(&[], Vec::as_slice)
     }

@@ -91,6 +91,14 @@ impl<'a> Search<'a> {
         }
     }
 
+    /// A registry that the tenant has not declined may list the number while it is disabled, and nobody can tell.
+    #[cold]
+    pub(super) fn note_undecided(&mut self, registry: &ViewRegistry) {
+        if absence(registry) == Fault::Disabled && registry.reach.owes(self.number.area()) {
+            self.add(registry, Fault::Disabled, false);
+        }
+    }
+
     /// What is wrong with a registry's list for the number, if the registry has this reach.
     fn fault(&self, registry: &ViewRegistry, reach: &Reach) -> Option<Fault> {
         let area = self.number.area();

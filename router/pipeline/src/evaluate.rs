@@ -9,7 +9,7 @@ use dnc_core::log_key::LogKey;
 use dnc_core::number::{NumberError, PhoneNumber};
 use dnc_core::privacy::{log_key, masked};
 use dnc_core::verdict::{Cause, Judgement, Verdict};
-use dnc_meta_client::CatalogSnapshot;
+use dnc_meta_client::{CatalogSnapshot, heavy_steps};
 use dnc_read::answer::Answer;
 use dnc_read::route::{CheckResults, Judgements};
 use jiff::Timestamp;
@@ -21,6 +21,8 @@ use crate::{CheckKind, PolicyInput, RequestContext, policy, recording};
 
 /// The log target of checks. Operators have it in `DNC_LOG`, so it does not follow this module's path.
 const TARGET: &str = "dnc_router::api::checks";
+/// From this many numbers, a lookup with regular expressions runs off the threads that serve other tenants.
+const HEAVY_NUMBERS: usize = 8;
 
 /// Numbers that are looked up together, for one tenant, brand and campaign.
 #[derive(Clone, Copy)]
@@ -84,7 +86,13 @@ async fn look_up(context: &RequestContext, lookup: &Lookup<'_>, known: &CatalogS
     }
     let request_id = masked(context.ticket.request_id(), log_key(&known.catalog));
     let until = lookup.retry_at.unwrap_or(lookup.deadline);
-    let mut checked = context.stages().cluster.check(lookup.numbers, &context.scope, &request_id, until).await;
+    let checking = context.stages().cluster.check(lookup.numbers, &context.scope, &request_id, until);
+    // A tenant's regular expressions can take hundreds of microseconds for each number.
+    let is_heavy = lookup.numbers.len() >= HEAVY_NUMBERS
+        && known.catalog.tenants.len() > 1
+        && known.view.rules.has_regexes(context.scope.tenant);
+    let mut checked =
+        if is_heavy { Box::pin(context.ticket.take_turns(heavy_steps(checking))).await } else { checking.await };
     if checked.judgements.len() != lookup.numbers.len() {
         checked.judgements = Judgements::all(Judgement::unavailable(), lookup.numbers.len());
     }

@@ -84,7 +84,7 @@ pub enum TenantError {
     NotYet,
     /// The cluster has no default.
     #[error(
-        "this cluster requires every request to name its tenant; send the header x-dnc-tenant, or use a tenant's API key"
+        "this cluster requires every request to name its tenant; send the header x-dnc-tenant (--tenant), or use a tenant's API key"
     )]
     NotNamed,
     /// The tenant is suspended.

@@ -280,7 +280,7 @@ pub fn activated(catalog: &Catalog, done: Activated) -> v1::ActivateVersionRespo
         before: done.before.map_or(0, |id| id.0),
         numbers: done.numbers,
         revision: done.revision,
-        notes: [done.notes, notes.unwrap_or_default()].concat(),
+        notes: [notes.unwrap_or_default(), done.notes].concat(),
     }
 }
 
@@ -387,7 +387,7 @@ fn tenant_notes(catalog: &Catalog, tenant: &Tenant) -> Vec<String> {
     let overdue = tenant.options.exemption_sources.iter().filter(|(_, source)| source.is_overdue(clock::today()));
     let overdue = overdue.map(|(name, source)| {
         format!(
-            "the exemptions of source {name:?} do not apply, because it was last imported on {}; import it again",
+            "the exemptions of source {name:?} do not apply, because it has not been imported since {}; import it again",
             source.imported_on
         )
     });

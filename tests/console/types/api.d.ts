@@ -175,6 +175,7 @@ declare namespace Api {
     failed: number;
     files: Array<ImportedFile>;
     forced: boolean;
+    kept_additions?: number;
     kind: string;
     notes: Array<string>;
     numbers: number;
@@ -191,6 +192,7 @@ declare namespace Api {
   }
   interface CreatedKey {
     key?: ApiKey | null;
+    notes?: Array<string>;
     secret: string;
   }
   interface Activated {
@@ -210,6 +212,7 @@ declare namespace Api {
   }
   interface AddedSuppression {
     exemptions_ended: number;
+    notes?: Array<string>;
     phone_number: string;
     registry: string;
     suppression_id: string;
@@ -217,6 +220,7 @@ declare namespace Api {
   interface BulkOutcome {
     acknowledged: number;
     not_done: number;
+    notes?: Array<string>;
     refused: number;
     request_id: string;
     results: Array<ItemOutcome>;
@@ -231,11 +235,14 @@ declare namespace Api {
     unchanged: number;
   }
   interface Tenant {
+    declines?: Array<string>;
     edition: number;
     holds: Holds;
     id: number;
     name: string;
+    notes?: Array<string>;
     requires: Requires;
+    suspended?: string;
   }
   interface ImportFaults {
     bad_lines?: Array<BadLine>;
@@ -474,6 +481,7 @@ declare namespace Api {
     exemption?: LiftingExemption | null;
     may_call: boolean;
     missing?: Array<MissingList>;
+    notes?: Array<string>;
     on_dnc_list: boolean;
     phone_number: string;
     reasons: Array<string>;

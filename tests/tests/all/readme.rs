@@ -105,6 +105,22 @@ async fn the_example_that_dev_prints_works_in_any_folder() -> Result<()> {
     cluster.end().await
 }
 
+#[tokio::test]
+#[ignore = "needs network namespaces: make nightly"]
+async fn the_secured_example_for_several_tenants_works() -> Result<()> {
+    let page = fs::read_to_string(root().join("docs/tenants.md"))?;
+    let example = tour(&page).context("the page has a block of the language sh")?;
+    let shell = Shell::new()?;
+    let path = format!("{}:{}", shell.folder.path().join("bin").display(), std::env::var("PATH")?);
+    // The example uses the default ports, so it gets a network of its own. Its servers end with the namespace's first process.
+    let mut command = Command::new("timeout");
+    command.args(["-s", "KILL", "120", "unshare", "--map-root-user", "--net", "--pid", "--kill-child", "sh", "-ec"]);
+    command.arg(format!("ip link set lo up\n{example}")).current_dir(shell.folder.path());
+    let done = command.env("PATH", path).env("XDG_CONFIG_HOME", shell.folder.path()).output().await?;
+    ensure!(done.status.success() && String::from_utf8_lossy(&done.stdout).contains("CLEAR"), "{done:?}");
+    Ok(())
+}
+
 /// All pages in a folder and below it.
 fn pages(folder: &Path) -> Result<Vec<PathBuf>> {
     let mut found = Vec::new();

@@ -85,7 +85,10 @@ async fn a_tenant_is_not_cleared_by_a_list_that_it_overlooked_or_by_being_forgot
     office.run("tenant update east --holds plaintiffs=all")?;
     office.check(&format!("{ANN} --tenant east"), "listed")?;
     office.run("tenant update east --drops plaintiffs")?;
-    office.check(&format!("{ANN} --tenant east"), "unknown")?;
+    for enabled in [false, true] {
+        office.run(&format!("registry update plaintiffs --enabled {enabled}"))?;
+        office.check(&format!("{ANN} --tenant east"), "unknown")?;
+    }
 
     office.run(&format!("exempt grant {LISTED} --ground consent --since {} --granted-by web --tenant east", ago(9)))?;
     let forgotten = office.says(&format!("exempt revoke {LISTED} --reason asked"), "tenant east has an exemption")?;
@@ -111,9 +114,8 @@ async fn a_tenant_is_not_cleared_by_a_list_that_it_overlooked_or_by_being_forgot
 #[tokio::test]
 async fn no_spelling_of_a_brand_or_campaign_escapes_an_opt_out() -> Result<()> {
     let office = Office::open().await?;
-    let add =
-        |number: &str, scope: &str| format!("suppress add {number} --reason asked --added-by agent --scope {scope}");
-    office.run(&add(ANN, "brand~Caf\u{e9}~Nord,~L.L.C."))?;
+    let add = |number: &str, scope: &str| format!("suppress add {number} --reason asked --added-by agent --{scope}");
+    office.run(&add(ANN, "brand Caf\u{e9}~Nord,~L.L.C."))?;
     for (brand, verdict) in [("cafe\u{301}-nord", "listed"), ("[object~Object]", "listed"), ("Kafe~Nord", "clear")] {
         office.check(&format!("{ANN} --brand {brand}"), verdict)?;
     }
@@ -121,10 +123,10 @@ async fn no_spelling_of_a_brand_or_campaign_escapes_an_opt_out() -> Result<()> {
     office.check(&format!("{ANN} --brand Kafe~Nord"), "listed")?;
     office.check(&format!("{ANN} --brand ridge~inc"), "clear")?;
     office.rejects(&format!("suppress remove {ANN} --reason mistake --scope brand~Kafe~Nord"), "declared names")?;
-    office.says(&add(ANN, "brand~Rigde"), "all brands")?;
+    office.says(&add(ANN, "brand Rigde"), "all brands")?;
     office.check(&format!("{ANN} --brand Ridge"), "listed")?;
 
-    office.says(&add(BOB, "campaign~fall-roofing"), "FCC")?;
+    office.says(&add(BOB, "campaign fall-roofing"), "FCC")?;
     office.check(&format!("{BOB} --campaign winter-roofing"), "clear")?;
     office.run("tenant update default --opt-outs-across-campaigns true")?;
     office.check(&format!("{BOB} --campaign winter-roofing"), "listed")?;
@@ -140,6 +142,12 @@ async fn lists_do_not_look_fresher_than_they_are_and_litigators_added_by_hand_st
     office.says(&format!("{again} --confirm-unchanged"), &format!("list of {}", ago(0)))?;
     office
         .rejects(&format!("import federal.txt --covers 312 --list-date {} --confirm-unchanged", ago(-9)), "future")?;
+
+    office.write("il_Q1_2024.txt", &lines(100..141))?;
+    office.rejects(&format!("import il_Q1_2024.txt --covers 312 --list-date {}", ago(0)), "2024-03-31")?;
+    office.run("registry create undated --type litigation")?;
+    office.run(&format!("import federal.txt --registry undated --list-date {}", ago(9)))?;
+    office.says("import federal.txt --registry undated", "same bytes")?;
 
     office.run("registry create plaintiffs --type litigation")?;
     let load = |name: &str, text: &str, flags: &str| {
@@ -173,6 +181,7 @@ async fn withdrawn_consent_stays_withdrawn_and_a_rejected_file_says_what_stays_e
     office.write("tuesday.csv", &consents(101..140, ""))?;
     office.run(&import("monday.csv"))?;
     office.check(LISTED, "clear")?;
+    office.says("tenant update default --exemption-max-age CRM=3 --exemption-max-age crm=3", "source \"CRM\" yet")?;
     office.run(&import("tuesday.csv"))?;
     office.says(&import("monday.csv"), "restore")?;
     office.check(LISTED, "listed")?;
@@ -183,7 +192,7 @@ async fn withdrawn_consent_stays_withdrawn_and_a_rejected_file_says_what_stays_e
     office.rejects(&import("cut.csv"), "30 exemptions that this file withdraws are STILL IN FORCE")?;
     office.write("bad.csv", &consents(102..140, "3125550101,1970-01-01\n"))?;
     ensure!(office.rejects(&import("bad.csv"), "placeholder")?.contains("--withdrawals-only"));
-    office.run(&(import("bad.csv") + " --withdrawals-only"))?;
+    office.rejects(&(import("bad.csv") + " --withdrawals-only"), "2 exemptions withdrawn")?;
     office.check(&format!("{LISTED} 3125550101"), "listed")?;
     office.run(&import("tuesday.csv"))?;
     office.check("3125550101", "clear").context("the corrected line is imported")?;
@@ -196,7 +205,7 @@ async fn us_exemptions_do_not_apply_abroad_and_a_jurisdiction_is_understood_or_r
     let office = Office::open().await?;
     office.says("registry create sunshine --type state --jurisdiction Florida", "FL")?;
     office.rejects("registry create typo --type state --jurisdiction Flordia", "jurisdiction")?;
-    office.run("registry create tps --type federal --default-country 44")?;
+    office.run("registry create tps --type federal --jurisdiction GB")?;
     office.write("tps.txt", "+442079460123\n")?;
     office.run(&format!("import tps.txt --registry tps --covers +44 --list-date {}", ago(1)))?;
     office.run(&format!("exempt grant +442079460123 --ground purchase --since {} --granted-by shop", ago(3)))?;

@@ -48,7 +48,7 @@ pub struct Import {
     /// Replace them though the file lacks a tenth of them or names twice as many, or only other sources have any.
     #[arg(long, requires = "replace")]
     force: bool,
-    /// Only end the exemptions that the file withdraws, and grant none. Works although the file has bad lines or changes much.
+    /// With --replace: only end the exemptions that the file withdraws, and grant none. Works although the file has bad lines or changes much.
     #[arg(long, requires = "replace")]
     withdrawals_only: bool,
     /// Also grant exemptions that an earlier file withdrew. Without this, restoring one needs a later date.
@@ -98,7 +98,11 @@ impl Import {
             ReadOptions { usual: usual.clone(), ignored: self.ignore_column.clone(), only, today, begins },
         );
         let Contents { rows, ended: over, fault, unreadable } =
-            spawn_blocking(move || rows::read(&file, &asked)).await??;
+            spawn_blocking(move || rows::read(&file, &asked)).await?.inspect_err(|_| {
+                if self.replace {
+                    output::warning("no withdrawal was applied: all exemptions of this source are STILL IN FORCE");
+                }
+            })?;
         if over > 0 {
             output::note(format_args!("{} rows have ended: they count as not named", output::thousands(over)));
         }
@@ -108,6 +112,7 @@ impl Import {
             doubt =
                 if self.force || self.withdrawals_only { None } else { left_out.doubt(&client, &self.source).await? };
         }
+        let exit_code = ExitCode::from(if fault.is_some() { IN_PART } else { 0 });
         match fault {
             Some(fault) if self.withdrawals_only => output::warning(fault.trim_start_matches("nothing was sent: ")),
             Some(fault) => bail!("{fault}{}", left_out.warning()),
@@ -123,7 +128,13 @@ impl Import {
         // First, so that at no time more is exempt than one of the two files says.
         let ended = left_out.end(&client, &self.source, &self.granted_by).await?;
         if self.withdrawals_only {
-            return Tally::default().print(self.caller.output, 0, ended).map(|()| ExitCode::SUCCESS);
+            match self.caller.output {
+                Output::Text => {
+                    output::line(format_args!("{} exemptions withdrawn, none granted", output::thousands(ended)))
+                }
+                how => Tally::default().print(how, 0, ended),
+            }?;
+            return Ok(exit_code);
         }
         self.send(&client, &rows, &usual, ended).await
     }
@@ -226,7 +237,7 @@ impl Tally {
         self.shown.iter().try_for_each(|(line, why)| output::line(format_args!("line {line}: {why}")))?;
         let shown = output::thousands;
         for (count, what) in [
-            (ended, "ended: the file does not name them, or for an earlier day"),
+            (ended, "ended, because the file omits them or has an earlier date"),
             (
                 self.older,
                 "changed nothing: an opt-out, a revocation, a withdrawal or the exemption that stands is newer",

@@ -104,8 +104,8 @@ impl LeftOut {
         match self.count() {
             0 => String::new(),
             count => format!(
-                "\nWARNING: {} exemptions that this file withdraws are STILL IN FORCE, so those numbers can still be CLEAR. To apply only \
-                 the withdrawals, run the same command with --withdrawals-only",
+                "\nWARNING: {} exemptions that this file withdraws are STILL IN FORCE, so those numbers can still be CLEAR. If the file is \
+                 complete, apply only the withdrawals: run the same command with --withdrawals-only",
                 thousands(count)
             ),
         }

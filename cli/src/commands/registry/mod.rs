@@ -125,6 +125,9 @@ async fn create(asked: Create) -> Result<()> {
     let waivers = asked.settings.waives().then(|| asked.settings.waivers(Waivers::default()));
     let mut settings = RegistrySettings { waivers, ..asked.settings.read()? };
     settings.jurisdiction.get_or_insert_with(|| "US".into());
+    if asked.caller.tenant.is_some() && asked.owner.is_empty() {
+        output::warning("--tenant does not apply here: the registry is shared by all tenants unless you pass --owner");
+    }
     let request = CreateRegistryRequest {
         name: asked.name,
         r#type: asked.kind,

@@ -75,7 +75,7 @@ pub fn show(settings: &TenantSettings, how: Output) -> Result<()> {
         return output::json(settings);
     }
     let source = |ExemptionSource { name, max_age_days, imported_on, .. }: &ExemptionSource| {
-        format!("{name}={max_age_days} (last imported {imported_on})")
+        format!("{name}={max_age_days} (counted from {imported_on})")
     };
     let rollout: Vec<_> = settings.rollout.iter().map(|(registry, stage)| format!("{registry}={stage}")).collect();
     let mut rows = vec![

@@ -47,7 +47,7 @@ pub enum Error {
     #[error("cannot change {0}: {1}")]
     Denied(&'static str, #[source] Denied),
     /// The key does not allow a change that can turn listed numbers CLEAR.
-    #[error("this change checks the tenant against less, so it needs a cluster-wide key with dnc:write: {0}")]
+    #[error("this change can turn listed numbers CLEAR, so it needs a cluster-wide key with dnc:write: {0}")]
     Loosens(#[source] Denied),
     /// The audit retention would shrink.
     #[error(

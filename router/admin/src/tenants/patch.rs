@@ -64,6 +64,10 @@ pub fn read(
     } else if is_empty {
         patch.terms = Some(before.terms.clone());
     }
+    if asked.edition == 0 && patch.terms.is_none() && patch.audit.is_none() && patch.options.is_none() {
+        // Rollout stages do not depend on the current settings.
+        patch.edition = None;
+    }
     if patch.loosens(&before) {
         by.check(Access::LOOSEN).map_err(Error::Loosens)?;
     }

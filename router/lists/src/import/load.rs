@@ -185,7 +185,11 @@ impl Imports {
         let mut notes = Vec::new();
         let mut scope = Scope::settle(registry.kind, &asked.declaration, &lists, &mut notes)?;
         let before = registry.active_version().map(|(_, content)| &content.coverage);
-        if registry.kind.is_official() && !asked.confirm_unchanged {
+        let is_dated_by_default =
+            asked.declaration.list_date.is_none() && scope::is_undated(&lists, asked.declaration.today);
+        let may_be_old =
+            registry.kind.is_official() || (registry.kind == RegistryKind::Litigation && !add && is_dated_by_default);
+        if may_be_old && !asked.confirm_unchanged {
             notes.extend(scope.keep_dates_of_known_files(registry, &lists));
         }
         if add {

@@ -20,6 +20,7 @@ use dnc_proto::v1;
 use jiff::civil::Date;
 use sha2::{Digest, Sha256};
 
+pub use self::dates::is_undated;
 pub use self::declaration::Declaration;
 use super::areas::{self, Counts};
 use super::error::Error;

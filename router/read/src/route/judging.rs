@@ -158,6 +158,13 @@ impl Judging {
         of: &mut [u32],
     ) -> Vec<CacheMiss> {
         let view = cache.view();
+        // Before taking the lock that all tenants share, because regular expressions can be slow.
+        let mut has_rule = vec![false; if view.rules.is_empty() { 0 } else { of.len() }];
+        for (read, _) in found.iter().filter(|_| !view.rules.is_empty()) {
+            for (number, position) in read.numbers_from(0) {
+                has_rule[position] = !view.rules.matching(number, tenant).is_empty();
+            }
+        }
         let kept = cache.kept.read();
         let mut open = CacheReader::new(&kept, tenant);
         // The lists that a key can name, by their bits, and those that it cannot: whatever these list is judged for itself.
@@ -174,10 +181,10 @@ impl Judging {
             }
             // For most shards this is known at once for all of their numbers.
             let none_for_itself = found.own.is_empty() && others.is_empty() && view.rules.is_empty();
-            let for_itself = |at, number| {
+            let for_itself = |at, position: usize| {
                 found.own.contains_key(&at)
                     || others.iter().any(|held| held.get(at))
-                    || !view.rules.matching(number, tenant).is_empty()
+                    || has_rule.get(position) == Some(&true)
             };
             for first in (0..read.size()).step_by(CHUNK) {
                 let lists = lists_of(&named, first);
@@ -191,7 +198,7 @@ impl Judging {
                 for (at, ((place, lists), (number, position))) in
                     (first..).zip(places.iter().zip(&lists).zip(read.numbers_from(first)))
                 {
-                    let alike = none_for_itself || !for_itself(at, number);
+                    let alike = none_for_itself || !for_itself(at, position);
                     if alike && *place != NO_ENTRY {
                         of[position] = self.known(&kept, *place);
                     } else {

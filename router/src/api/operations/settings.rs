@@ -25,9 +25,19 @@ impl Call {
         patch: TenantSettingsPatch,
     ) -> Result<v1::TenantSettings> {
         if patch == (TenantSettingsPatch { edition: patch.edition, keep_held: patch.keep_held, ..Default::default() }) {
-            return Err(Invalid::new("edition", "the patch has no setting; give at least one").into());
+            return Err(Invalid::new("settings", "give at least one").into());
         }
-        Ok(message(&self.tenants.patch(&self.principal()?, tenant, &patch).await?))
+        let mut settings = message(&self.tenants.patch(&self.principal()?, tenant, &patch).await?);
+        for (source, _) in patch.exemption_max_age_days.into_iter().filter(|(_, days)| *days > 0) {
+            let search = v1::SearchExemptionsRequest { source, limit: 1, ..Default::default() };
+            let found = self.exemptions.search(tenant, &search).await;
+            if found.is_ok_and(|page| page.exemptions.is_empty() && page.cursor.is_empty()) {
+                settings
+                    .notes
+                    .push(format!("no exemption has the source {:?} yet; check its spelling and case", search.source));
+            }
+        }
+        Ok(settings)
     }
 
     pub async fn set_audit_policy(

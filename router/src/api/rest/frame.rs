@@ -103,6 +103,11 @@ fn span(state: &State, request: &Request, route: &str, id: &str, is_check: bool)
 
 /// Reads the body and runs axum's handler, for as long as the key is valid.
 async fn run_handler(state: &State, endpoint: &Endpoint, request: Request, ticket: Ticket, next: Next) -> Response {
+    if endpoint.takes_tenant
+        && request.uri().query().is_some_and(|query| query.split('&').any(|pair| pair.starts_with("tenant=")))
+    {
+        return Problem::malformed("tenant is not a query parameter; send the header x-dnc-tenant").into_response();
+    }
     let work = async {
         let (head, body) = request.into_parts();
         let mut request = match body::receive(body, endpoint, &ticket, &state.options).await {

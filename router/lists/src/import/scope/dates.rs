@@ -1,6 +1,6 @@
 //! The dates of a load's lists. A list must never look fresher than it is.
 
-use dnc_core::list_name::{date_in_name, month_in_name};
+use dnc_core::list_name::{date_in_name, period_in_name};
 use dnc_core::registry::{Coverage, Registry, Source};
 use dnc_files::{FileSummary, ListKind};
 use jiff::civil::Date;
@@ -19,10 +19,12 @@ pub fn list_date(
 ) -> Result<Date, Error> {
     let (name, today) = (&list.name, declaration.today);
     let is_full = list.kind == ListKind::Full;
-    let in_names = |find: fn(&str, Date) -> Option<Date>| {
-        [name, &file.name].into_iter().filter_map(|name| find(name, today)).min()
-    };
-    let own = list.declared.list_date.or_else(|| in_names(date_in_name).filter(|_| is_full));
+    let names = || [name, &file.name].into_iter().filter(|_| is_full);
+    let own = list.declared.list_date.or_else(|| names().filter_map(|name| date_in_name(name, today)).min());
+    let period = names().filter_map(|name| period_in_name(name)).min();
+    // A list of a month or quarter is no newer than the end of it.
+    let own =
+        own.or(period.map(|(_, last)| last).filter(|last| declaration.list_date.is_some_and(|given| given > *last)));
     let date = match (declaration.list_date, own) {
         (Some(given), Some(own)) if given != own => {
             let older = given.min(own);
@@ -36,7 +38,7 @@ pub fn list_date(
                 "{name}: its name does not say of which date the list is; name the date"
             )));
         }
-        (None, None) if is_full => in_names(month_in_name).map_or(today, |first| first.min(today)),
+        (None, None) if is_full => period.map_or(today, |(first, _)| first.min(today)),
         // Changes are no fresher than the last of them.
         (None, None) => list.times.map_or(today, |times| times.latest.date().min(today)),
     };
@@ -47,6 +49,15 @@ pub fn list_date(
         )));
     }
     Ok(if is_full { date.min(today) } else { date })
+}
+
+/// Whether no list or name has a date.
+pub fn is_undated(lists: &Lists, today: Date) -> bool {
+    let has_date = |name: &str| date_in_name(name, today).is_some() || period_in_name(name).is_some();
+    let is_dated = |file: &ReadFile| {
+        has_date(&file.name) || file.lists.iter().any(|list| list.declared.list_date.is_some() || has_date(&list.name))
+    };
+    !lists.files.iter().any(is_dated)
 }
 
 impl Scope {

@@ -116,7 +116,7 @@ pub enum BadToken {
     )]
     NoTenant,
     /// The request does not choose among its tenants.
-    #[error("this token is for several tenants; name one of them in the header x-dnc-tenant")]
+    #[error("this token is for several tenants; the header x-dnc-tenant must name one of those")]
     SeveralTenants,
     /// It is not an access token.
     #[error("this is a logout or security event token; send an access token")]
