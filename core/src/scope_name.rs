@@ -149,7 +149,7 @@ mod tests {
                 "The Harbor Solar Co., Inc.",
                 "Ｈarbor\u{a0}Solar",
             ],
-            &["Caf\u{e9} Nord", "Cafe\u{301} Nord GmbH", "CAFE_NORD", "Caf\u{c3}\u{a9} Nord\u{2122}"],
+            &["Caf\u{e9} Nord", "Cafe\u{301} Nord GmbH", "CAFE_NORD", "Caf\u{c3}\u{a9} Nord", "Cafe Nord\u{2122}"],
             &["Lee & Sons", "Lee and Sons Ltd", "Lee+Sons", "Lee &amp; Sons, The"],
             &["O'Neil", "O\u{2019}Neil Corp."],
             &["Inc", "INC."],
