@@ -133,10 +133,12 @@ def filter_case(ctx, case):
 @schemathesis.hook
 def filter_failure(ctx, failure, case, response):
     """Nobody answers a look-up where the registries of this test look up: a 503 is the right answer. So is a 422 for a key that was
-    sent with another request, and a 400 for a source of a registry that happens to be one of opt-outs."""
+    sent with another request, a 400 for a source of a registry that happens to be one of opt-outs, and a 400 for a removal
+    whose brand happens to be a placeholder."""
     is_lookup = response.status_code == 503 and case.operation.path.endswith("/lookup")
     is_live = response.status_code == 400 and b"entry by entry, nothing is fetched" in response.content
-    return not (is_lookup or is_live or response.status_code == 422 and b"key-taken" in response.content)
+    is_placeholder = response.status_code == 400 and b"its name is a placeholder" in response.content
+    return not (is_lookup or is_live or is_placeholder or response.status_code == 422 and b"key-taken" in response.content)
 
 
 # === requests that are changed, because they would rightly be refused ===
@@ -191,7 +193,7 @@ def exemption(fields):
 
 def registry(fields):
     """What fetching needs means nothing without a place to fetch from, and not every type of list is added to."""
-    fields = without(fields, "sync_adds")
+    fields = without(fields, "sync_adds", "jurisdiction")
     if not isinstance(fields.get("url"), str) or fields.get("type") == "internal":
         fields = without(fields, "url", "lookup_url", "api_key", "schedule")
     if fields.get("owner"):
@@ -217,6 +219,12 @@ def terms(fields):
     return fields
 
 
+def settings(fields):
+    """A patch needs a setting, and its names must exist. Suspending the tenant or requiring its name would fail later requests."""
+    flags = {name: fields[name] for name in ("edition", "keep_held") if name in fields}
+    return {**flags, "opt_outs_across_campaigns": bool(fields.get("opt_outs_across_campaigns")), "remove_brands": ["Harbor"]}
+
+
 def plan(fields):
     """Only a node that is lost is replaced."""
     return fields if fields.get("lost") else without(fields, "replacement")
@@ -229,6 +237,10 @@ def body(path, fields):
         return registry(fields)
     if path.endswith(("/tenants", "/tenants/{name}")):
         return terms(fields)
+    if path.endswith("/dnc/settings"):
+        return settings(fields)
+    if path.endswith("/rotate") and fields.get("expires_in"):
+        return without(fields, "keep_expiry")
     if path.endswith("/rules"):
         return {**fields, "pattern": RULES[fields["type"]]}
     if path.endswith("/suppression/bulk"):
@@ -263,7 +275,7 @@ def query(path, fields):
     if path.endswith("/dnc/import"):
         # How the list of this test is read, whatever its registry says.
         read_as = {"file_name": "list.csv", "covers": "201", "default_country": 1, "national_digits": 10}
-        unfit = ("csv_column", "everywhere")
+        unfit = ("csv_column", "everywhere", "remove")
         fields = {**without(fields, *unfit), **read_as}
     if path.endswith("/{phone}"):
         # What names entries names no scope.
