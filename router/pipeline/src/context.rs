@@ -11,6 +11,7 @@ use dnc_read::route::Judgements;
 use jiff::Timestamp;
 use tokio::time::Instant;
 
+use crate::admission::{Overloaded, count_rejection};
 use crate::evaluate::{Evaluation, Lookup, evaluate};
 use crate::{Api, CheckKind, Rejection, Session, Stages, Ticket, batch, telemetry};
 
@@ -122,7 +123,8 @@ impl RequestContext {
         }
         let invalid: Vec<NumberError> = errors.iter().map(|(_, error)| *error).collect();
         let lookup = Lookup { invalid: &invalid, ..self.lookup(CheckKind::Packed, &numbers) };
-        let Evaluation { revision, checked_at, judgements } = evaluate(self, lookup).await;
+        let Evaluation { revision, checked_at, judgements } =
+            self.evaluate_in_turn(lookup, PACKED_RESULT_BYTES).await?;
         self.confirmed(PackedResult { revision, checked_at, judgements, errors })
     }
 
@@ -165,11 +167,27 @@ impl RequestContext {
     ) -> Result<BulkResult, Rejection> {
         let valid: Vec<PhoneNumber> = numbers.iter().flatten().copied().collect();
         let invalid: Vec<NumberError> = numbers.iter().filter_map(|number| number.err()).collect();
-        let evaluation = evaluate(self, Lookup { invalid: &invalid, ids, ..self.lookup(kind, &valid) }).await;
+        let lookup = Lookup { invalid: &invalid, ids, ..self.lookup(kind, &valid) };
+        let evaluation = self.evaluate_in_turn(lookup, RESULT_BYTES).await?;
         let mut positions = 0..;
         let mut answer = |number| evaluation.answer(positions.next().unwrap_or_default(), number);
         let items = numbers.into_iter().map(|number| number.map(&mut answer)).collect();
         self.confirmed(BulkResult { revision: evaluation.revision, checked_at: evaluation.checked_at, items })
+    }
+
+    /// Evaluates many numbers when it is the tenant's turn. A stream waits for that; a request is rejected after half of its time.
+    async fn evaluate_in_turn(&self, mut lookup: Lookup<'_>, result_bytes: usize) -> Result<Evaluation, Overloaded> {
+        let Some(turns) = self.ticket.turns() else { return Ok(evaluate(self, lookup).await) };
+        let (turn, budget) = (turns.bulk(lookup.numbers.len() * result_bytes), self.ticket.0.budget);
+        let turn = if lookup.kind == CheckKind::Stream {
+            let turn = turn.await;
+            lookup.deadline = Instant::now() + budget;
+            turn
+        } else {
+            let turn = tokio::time::timeout(budget / 2, turn).await.inspect_err(|_| count_rejection("share"));
+            turn.map_err(|_| Overloaded::Tenant("bulk checks in progress", budget / 2))?
+        };
+        Ok(turn.run(Box::pin(evaluate(self, lookup))).await)
     }
 
     /// Validates the size of a bulk check and charges it to the memory and rate limits. Its first number was charged at admission.

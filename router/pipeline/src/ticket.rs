@@ -1,9 +1,7 @@
 //! An admitted request.
 
-use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::Poll;
 use std::time::Duration;
 
 use dnc_cluster::actor;
@@ -18,6 +16,7 @@ use http::HeaderValue;
 use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
 
+use crate::admission::Turns;
 use crate::request::tenant;
 use crate::{Api, AuthError, Rejection, RequestHead, Session, Stages, TenantError, TooLarge};
 
@@ -138,22 +137,14 @@ impl Ticket {
 
     /// Runs CPU-intensive work. With several tenants, all such work of one tenant uses one core at most.
     pub async fn take_turns<F: Future>(&self, work: F) -> F::Output {
-        let TicketData { stages, account, .. } = &*self.0;
-        let cpu = match account {
-            Account::Tenant(tenant) if stages.cluster.known().catalog.tenants.len() > 1 => {
-                stages.admission.cpu(*tenant)
-            }
-            _ => return work.await,
-        };
-        let mut work = pin!(work);
-        loop {
-            let turn = cpu.acquire().await;
-            if let Poll::Ready(output) = futures::poll!(&mut work) {
-                return output;
-            }
-            drop(turn);
-            futures::pending!();
+        match self.turns() {
+            Some(turns) => turns.on_one_core(work).await,
+            None => work.await,
         }
+    }
+
+    pub(crate) fn turns(&self) -> Option<Arc<Turns>> {
+        self.0.stages.admission.turns(self.0.account, &self.0.stages.cluster.known().catalog)
     }
 
     /// The client's session, if it needed a key.

@@ -4,6 +4,7 @@
 //! Probes are never rejected: a busy router is not a dead one.
 
 mod connections;
+mod turns;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -15,9 +16,9 @@ use dnc_core::failure::{Failure, Kind};
 use dnc_core::ids::TenantId;
 use dnc_core::share::Shortage;
 use parking_lot::Mutex;
-use tokio::sync::Semaphore;
 
 pub use self::connections::{ConnectionSlot, Connections};
+pub use self::turns::Turns;
 use crate::Limits;
 
 /// The requests and the bytes of memory for clients that belong to no tenant.
@@ -28,8 +29,8 @@ const ANONYMOUS_MEMORY: usize = 32 << 20;
 pub struct Admission {
     requests: Pools,
     memory: Pools,
-    /// One permit for each tenant. There are at most `MAX_TENANTS`.
-    cpu: Mutex<HashMap<TenantId, Arc<Semaphore>>>,
+    /// There are at most `MAX_TENANTS`.
+    turns: Mutex<HashMap<TenantId, Arc<Turns>>>,
 }
 
 struct Pools {
@@ -68,7 +69,7 @@ impl Admission {
         Self {
             requests: pools(limits.max_in_flight, ANONYMOUS_REQUESTS),
             memory: pools(limits.max_request_memory, ANONYMOUS_MEMORY),
-            cpu: Mutex::default(),
+            turns: Mutex::default(),
         }
     }
 
@@ -98,9 +99,10 @@ impl Admission {
         claimed.map_err(|why| rejected(account, why, "request memory (max_request_memory_bytes)", ["memory"; 2]))
     }
 
-    /// The permit that a tenant's heavy requests take turns with.
-    pub fn cpu(&self, tenant: TenantId) -> Arc<Semaphore> {
-        Arc::clone(self.cpu.lock().entry(tenant).or_insert_with(|| Arc::new(Semaphore::new(1))))
+    /// An account's queues, if it is one of several tenants.
+    pub fn turns(&self, account: Account, catalog: &Catalog) -> Option<Arc<Turns>> {
+        let Account::Tenant(tenant) = account else { return None };
+        (catalog.tenants.len() > 1).then(|| Arc::clone(self.turns.lock().entry(tenant).or_default()))
     }
 }
 
