@@ -63,24 +63,38 @@ async fn the_tour_of_the_readme_works_twice() -> Result<()> {
     let shell = Shell::new()?;
     let cluster = Dev::start(&dnc()?, &shell.folder.path().join("data")).await?;
     for round in ["first", "second"] {
-        for line in tour.lines() {
-            let done = shell.run(&cluster, line).await?;
-            let said = String::from_utf8_lossy(&done.stdout);
-            // A check says by its exit code whether all of its numbers may be called.
-            let (verdict, code) = match promised(line) {
-                Some("CLEAR") => ("CLEAR", 0),
-                Some(other) => (other, 1),
-                None => ("", 0),
-            };
-            ensure!(
-                done.status.code() == Some(code) && said.contains(verdict),
-                "the {round} time: {line}\n{}\n{said}{}",
-                done.status,
-                String::from_utf8_lossy(&done.stderr)
-            );
-        }
+        follow(&shell, &cluster, tour).await.with_context(|| format!("the {round} time"))?;
     }
     cluster.end().await
+}
+
+#[tokio::test]
+async fn the_tutorial_works() -> Result<()> {
+    let page = fs::read_to_string(root().join("docs/tutorial.md"))?;
+    let commands: String = page.split("```sh\n").skip(1).filter_map(|rest| Some(rest.split_once("```")?.0)).collect();
+    ensure!(commands.lines().filter_map(promised).count() >= 5, "{commands}");
+    let shell = Shell::new()?;
+    let cluster = Dev::start(&dnc()?, &shell.folder.path().join("data")).await?;
+    follow(&shell, &cluster, &commands).await?;
+    cluster.end().await
+}
+
+/// Runs each line, and fails unless it gives the verdict that its comment promises.
+async fn follow(shell: &Shell, cluster: &Dev, lines: &str) -> Result<()> {
+    for line in lines.lines() {
+        let done = shell.run(cluster, line).await?;
+        // A check's exit code says whether all of its numbers may be called.
+        let (verdict, code) = match promised(line) {
+            Some("CLEAR") => ("CLEAR", 0),
+            Some(other) => (other, 1),
+            None => ("", 0),
+        };
+        ensure!(
+            done.status.code() == Some(code) && String::from_utf8_lossy(&done.stdout).contains(verdict),
+            "{line}: {done:?}"
+        );
+    }
+    Ok(())
 }
 
 #[tokio::test]
