@@ -112,7 +112,8 @@ test-image: $(BUILD_SHIPPED) ## the image and the Compose file, while containers
 test-kubernetes: $(BUILD_SHIPPED) ## the chart on a real Kubernetes on this machine, changed under load; needs root. Builds Kubernetes once
 	DNC=$(SHIPPED) tools/kubernetes/test.sh
 
-lint: setup  ## formatting, clippy, and for new Python files ruff and mypy; warnings denied
+lint: setup  ## wording, formatting, clippy, and for new Python files ruff and mypy; warnings denied
+	tools/words.sh
 	cargo fmt --all --check
 	cargo clippy --workspace --all-targets -- -D warnings
 	"$$(tools/python.sh tools/lint.txt)" -m ruff check --no-cache
@@ -138,7 +139,7 @@ flame: tools ## flame graphs of a cluster under load, into docs/; needs root. WO
 	DNC=$(DNC) tools/flame.sh $(WORKS)
 
 bench-growth: tools ## what a check, a number and an import cost with ever more numbers and nodes, into docs/capacity.md. Quarter of an hour
-	DNC_TESTS_BINARY=$(DNC) $(BENCH) growth --json docs/growth.json --svg docs/growth.svg --markdown docs/capacity.md
+	DNC_TESTS_BINARY=$(DNC) $(BENCH) growth --json docs/growth.json --markdown docs/capacity.md
 
 bench-opt-outs: tools ## what opt-outs cost with ever more of them, into docs/capacity.md. Quarter of an hour; SIZES=100000,1000000 to choose
 	DNC_TESTS_BINARY=$(DNC) $(BENCH) opt-outs $(if $(SIZES),--sizes $(SIZES)) --svg docs/opt-outs.svg --markdown docs/capacity.md

@@ -1,99 +1,99 @@
-# What `helm install` takes unless told. A key that is not here is refused: a misspelt limit must not be a limit that is not there.
+# Default values. An unknown key is an error, so that a misspelled setting cannot be silently ignored.
 
 nameOverride: ""
 fullnameOverride: ""
-# The cluster's DNS domain: voters and nodes tell each other their full names.
+# The cluster's DNS domain. Voters and nodes advertise fully qualified names.
 clusterDomain: cluster.local
-# What Kubernetes to render for, such as "1.28.0", where no cluster can be asked. The cluster's own version unless given.
+# The Kubernetes version to render for, such as "1.28.0". Default: the cluster's version.
 kubeVersion: ""
 
 image:
   repository: dnc
-  # The chart's appVersion unless given.
+  # Default: the chart's appVersion.
   tag: ""
   # sha256:..., instead of a tag.
   digest: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# Settled once, when the cluster is founded by the first start of all voters; without meaning afterwards.
+# Used only when the cluster is created, at the first start of all voters.
 founding:
-  # Fixed for good: four or more for each node that the cluster may ever have.
+  # Cannot be changed later. Choose at least 4 for each node that the cluster may ever have.
   shards: 16
-  # Replicas of each shard.
+  # Replicas per shard.
   replication: 3
-  # Nodes that must have joined before the shards are placed.
+  # How many nodes must join before shards are assigned.
   initialNodes: 3
 
-# The key that keys of list providers are encrypted with: 32 bytes, as 64 hexadecimal digits or in base64 (`openssl rand -hex 32`).
-# Without it such keys are refused. Give one of these, or none.
+# The key that encrypts provider credentials and webhook secrets: 32 bytes in hex or base64 (`openssl rand -hex 32`).
+# Set value or existingSecret. Without a key, such secrets cannot be stored.
 secretKey:
   value: ""
   existingSecret: ""
   existingSecretKey: secret-key
 
-# TLS 1.3 on all ports: between processes, which know each other by their certificates, and for callers.
+# TLS 1.3 for clients, and mTLS between processes.
 tls:
-  # Where certificates come from; without a word builtin, and a release that was installed in the clear stays so.
-  #   builtin       the voters make them, with a CA that the first install makes; they are renewed by themselves
-  #   cert-manager  cert-manager makes them, with a CA of its own or by your issuer
-  #   existing      you make them, and name their Secrets
-  #   off           there are none: whoever reaches a port is believed, and numbers and keys can be read on the way
+  # The source of certificates. Default: builtin, except that an existing plaintext release stays plaintext.
+  #   builtin       the voters issue and renew them, with a CA that the first install creates
+  #   cert-manager  cert-manager issues them, with its own CA or your issuer
+  #   existing      you provide them in Secrets
+  #   off           no TLS: any peer is trusted, and phone numbers and API keys travel in plaintext
   mode: ""
-  # Connections in the clear are taken too: for as long as a running release changes from one to the other.
+  # Also accept plaintext, while you turn TLS on or off in a running release.
   permitClear: false
-  # Further names and addresses at which callers reach the routers, such as that of a load balancer.
+  # Additional host names and addresses of the routers, such as a load balancer's.
   hosts: []
-  # builtin: a Secret of yours with the CA, for whoever renders without a cluster (docs/operations/kubernetes.md).
+  # For builtin: your own Secret with the CA. Required with `helm template` (docs/operations/kubernetes.md).
   existingSecret: ""
   certManager:
-    # {name: ..., kind: Issuer or ClusterIssuer, group: ...}. It must sign certificates that name a URI, as one of a private CA does.
+    # {name: ..., kind: Issuer or ClusterIssuer, group: ...}. The issuer must sign URI SANs, as a private CA does.
     issuerRef: {}
     duration: 2160h
     renewBefore: 720h
-  # existing: a Secret for each role, with tls.crt, tls.key and ca.crt.
+  # For existing: a Secret for each role, with tls.crt, tls.key and ca.crt.
   secrets:
     meta: ""
     nodes: ""
     router: ""
 
-# Who may call the routers.
+# Client authentication.
 authentication:
-  # required: whoever has an API key. observed: everybody, and who has none is named in the log. off: everybody. Without a word
-  # required, and a release that was installed without keys stays so.
+  # required: clients need an API key. observed: clients without a key are served and logged. off: no authentication.
+  # Default: required, except that an existing release without keys stays unchanged.
   mode: ""
-  # A Secret of yours with the first admin's key as admin-key; made by the first install unless given.
+  # Your own Secret with the bootstrap admin key in admin-key. By default, the first install generates one.
   existingSecret: ""
 
-# What is logged: a level, or target=level, with commas.
+# Log level: a level, or comma-separated target=level pairs.
 log: info
-# Where traces go over OTLP (gRPC), such as http://otel-collector:4317. Nowhere unless given.
+# OTLP (gRPC) endpoint for traces, such as http://otel-collector:4317. By default, no traces are exported.
 otlpEndpoint: ""
 
 # The meta voters.
 meta:
-  # 1, 3, 5 or 7. New ones take part once they are told to: dnc cluster add-voter. Those that leave are removed by the upgrade.
+  # 1, 3, 5 or 7. Add new voters with `dnc cluster add-voter`. When you scale down, the upgrade removes them from the group.
   replicas: 3
-  # Settings as in meta.toml (deploy/meta.toml says what there is), such as {raft: {heartbeat_ms: 100}}.
+  # Any setting from deploy/meta.toml, such as {raft: {heartbeat_ms: 100}}.
   config: {}
   resources:
     requests: {cpu: 250m, memory: 256Mi}
     limits: {memory: 1Gi}
   persistence:
     size: 10Gi
-    # Take one that encrypts, here and for nodes: `dnc` does not encrypt what it stores. Here lie rules, the names of lists and
-    # tenants, digests of API keys, and the keys of list providers, which are encrypted.
+    # Use a class that encrypts, because dnc does not encrypt its data. Voters store rules, list and tenant names,
+    # API key digests and encrypted provider credentials.
     storageClass: ""
     accessModes: [ReadWriteOnce]
     annotations: {}
-    # What becomes of the volumes when the release is uninstalled, and when pods are scaled away (from Kubernetes 1.27 on). A
-    # volume that is deleted with what only it holds cannot be had back.
+    # Whether volumes are kept after an uninstall and after a scale-down (Kubernetes 1.27 and later).
+    # Deleting volumes can lose data permanently.
     whenDeleted: Retain
     whenScaled: Retain
-  # Together with others of its kind away by choice, such as when a machine is drained.
+  # The PodDisruptionBudget: how many pods can be evicted at the same time.
   maxUnavailable: 1
   terminationGracePeriodSeconds: 30
-  # Longest start, seconds: reading the log and the catalog.
+  # Startup timeout, for reading the Raft log and the metadata.
   startSeconds: 300
   podAnnotations: {}
   podLabels: {}
@@ -109,28 +109,27 @@ meta:
 # The storage nodes.
 nodes:
   replicas: 3
-  # Settings as in node.toml.
+  # Any setting from deploy/node.toml.
   config: {}
-  # Where a pod's failure zone is told: a label of the pod. Kubernetes puts this one there from 1.35 on; without it all
-  # nodes are of one zone.
+  # The pod label that holds the failure zone. Kubernetes 1.35 and later set this one. Without it, all nodes are in one zone.
   zoneLabel: topology.kubernetes.io/zone
-  # Most nodes that one upgrade may scale away: each is emptied before.
+  # The most nodes that one upgrade can remove. Each is drained first.
   scaleDownMax: 8
   resources:
     requests: {cpu: "1", memory: 2Gi}
     limits: {memory: 4Gi}
   persistence:
     size: 50Gi
-    # Here lie phone numbers: who is on which list, who opted out, when and why.
+    # Use a class that encrypts. Nodes store phone numbers, with the date and reason of each opt-out.
     storageClass: ""
     accessModes: [ReadWriteOnce]
     annotations: {}
     whenDeleted: Retain
     whenScaled: Retain
   maxUnavailable: 1
-  # A node hands its leaderships over and stops within ten seconds.
+  # A node transfers its leaderships and stops within 10 seconds.
   terminationGracePeriodSeconds: 30
-  # Longest start, seconds: what checks are judged by is read into memory.
+  # Startup timeout, for loading lists, opt-outs and exemptions into memory.
   startSeconds: 1800
   podAnnotations: {}
   podLabels: {}
@@ -143,19 +142,19 @@ nodes:
   extraVolumes: []
   extraVolumeMounts: []
 
-# The routers: what callers talk to.
+# The routers, which serve the API.
 router:
   replicas: 2
-  # Settings as in router.toml.
+  # Any setting from deploy/router.toml.
   config: {}
   autoscaling:
     enabled: false
     minReplicas: 2
     maxReplicas: 10
     targetCPUUtilizationPercentage: 70
-  # Files of an import lie here while it lasts, on the disk of the machine.
+  # Local disk space for the files of imports in progress.
   spoolSize: 20Gi
-  # Between being taken from the Service and stopping, seconds (from Kubernetes 1.30 on).
+  # Delay between leaving the Service and stopping (Kubernetes 1.30 and later).
   drainSeconds: 5
   resources:
     requests: {cpu: 500m, memory: 512Mi}
@@ -174,20 +173,20 @@ router:
   extraVolumes: []
   extraVolumeMounts: []
 
-# What callers find the routers by.
+# The Service that clients connect to.
 service:
   type: ClusterIP
   annotations: {}
   labels: {}
   grpcPort: 7400
   httpPort: 7480
-  # For type NodePort or LoadBalancer; 0 lets Kubernetes choose.
+  # For type NodePort or LoadBalancer. 0 lets Kubernetes choose.
   grpcNodePort: 0
   httpNodePort: 0
   loadBalancerSourceRanges: []
 
-# How pods of a kind are kept apart: DoNotSchedule, ScheduleAnyway or None. Two voters, or two replicas of a shard, on one machine
-# are lost together; on a cluster of one machine set hosts to ScheduleAnyway.
+# How the pods of a role are spread: DoNotSchedule, ScheduleAnyway or None. Two voters or replicas on one machine fail
+# together. On a single-machine cluster, set hosts to ScheduleAnyway.
 topologySpread:
   zones: ScheduleAnyway
   hosts: DoNotSchedule
@@ -212,18 +211,18 @@ securityContext:
 commonLabels: {}
 commonAnnotations: {}
 
-# Who may talk to whom: voters, nodes and routers to each other as they must, callers to routers.
+# Allows only the required traffic between voters, nodes and routers, and from clients to routers.
 networkPolicy:
   enabled: true
-  # Who may call routers, as `from` of a rule; everybody in the Kubernetes cluster unless given.
+  # The `from` of the rule for clients. Default: every pod in the Kubernetes cluster.
   callers: []
-  # Who may read metrics, as `from` of a rule; everybody unless given.
+  # The `from` of the rule for metrics. Default: any source.
   monitoring: []
 
-# Before an upgrade: it is refused while the cluster is not healthy, and nodes that it scales away give up their replicas first.
+# A pre-upgrade Job that fails if the cluster is unhealthy, and drains nodes before a scale-down.
 upgradeGate:
   enabled: true
-  # The longest to wait for nodes to be emptied, seconds; give `helm upgrade --timeout` more.
+  # How long to wait for nodes to drain. Pass a longer `helm upgrade --timeout`.
   timeoutSeconds: 3600
 
 monitoring:
@@ -235,14 +234,14 @@ monitoring:
   rules:
     enabled: false
     labels: {}
-    # Where docs/runbooks can be read, such as https://wiki.example/dnc/: alerts point there.
+    # The URL under which docs/runbooks is published, such as https://wiki.example/dnc/. Alerts link to it.
     runbookBase: ""
-  # Grafana's dashboards, for its sidecar, which finds them by this label.
+  # Dashboards for the Grafana sidecar, which finds them by these labels.
   dashboards:
     enabled: false
     labels: {grafana_dashboard: "1"}
     annotations: {}
 
-# `helm test` suppresses this number, checks that it is listed, and releases it: one that is nobody's.
+# `helm test` opts this number out, checks it and removes the opt-out. Use an unassigned number.
 tests:
   number: "+12015550199"

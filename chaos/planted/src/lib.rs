@@ -3,7 +3,7 @@
 //! Each [`Bug`] breaks one promise at one place of the product, which asks [`is`]. Without the feature `on`, the only way
 //! in which anything is ever released, [`is`] is `false` when compiled, the variable is not read, and nothing of a bug is
 //! in the binary. With it, one bug at most is chosen when the process starts, by the variable [`VARIABLE`].
-//! docs/testing.md says which scenario finds which.
+//! `chaos/src/mutants.rs` maps each bug to the scenarios that find it.
 
 /// The variable that chooses a bug, where there are any to choose from.
 pub const VARIABLE: &str = "DNC_PLANTED_BUG";
