@@ -1,10 +1,9 @@
 //! From numbers to what the replicas know of them.
 //!
-//! A check takes one catalog snapshot, groups its numbers by shard, asks a majority of each shard's
-//! replicas ([`ask`]), counts their answers by the read rule ([`shard_read`]) and judges by the snapshot's
-//! view. Whoever turns out to be behind, this router or a node, gets the newer catalog before the
-//! check goes on ([`gossip`]). Nothing here parses requests
-//! or words answers.
+//! A check takes one catalog snapshot, groups its numbers by shard, and queries each shard's leader under its lease,
+//! or otherwise a majority of its replicas ([`ask`]). It combines the responses by the read rule ([`shard_read`]) and
+//! evaluates them against the snapshot's view. If this router or a node has an outdated catalog, it gets the newer
+//! one before the check continues ([`gossip`]). Nothing here parses requests or serializes responses.
 
 mod ask;
 pub mod gossip;
