@@ -27,6 +27,8 @@ async fn whatever_people_do_all_night_clear_has_proof() -> Result<()> {
 
 async fn clear_has_proof(seed: u64, acts: usize) -> Result<()> {
     let cluster = Cluster::start().await?;
+    // Litigation additions and withdrawals of exemptions last only from feature level 5 on.
+    cluster.wait_settled().await?;
     let client = Client::new(cluster.router_urls())?;
     let truth = Truth { seed };
     let mut people = Acts::new(truth, client.clone(), cluster.router(0).await?);
