@@ -35,7 +35,7 @@ pub fn read(
     })
 }
 
-/// What was held, without registries that were retired since: they answer nothing, and cannot be held anew.
+/// The subscriptions without retired registries, which serve no checks and cannot be subscribed to again.
 fn still_there(holds: &Holds, catalog: &Catalog) -> Holds {
     let Holds::These(registries) = holds else {
         return holds.clone();

@@ -78,6 +78,6 @@ mod tests {
         let mut turns = Turns::default();
         let waits: Vec<Duration> = (0..1_000).map(|_| turns.next(LONGEST * 9, 0, 4_096)).collect();
         assert!(waits.windows(2).all(|two| two[0] < two[1]), "{waits:?}");
-        assert!(turns.next(LONGEST * 20, 0, 4_096) < SHORTEST * 2, "later it begins anew");
+        assert!(turns.next(LONGEST * 20, 0, 4_096) < SHORTEST * 2, "later it starts over");
     }
 }
