@@ -22,6 +22,9 @@ use tokio::time::Instant;
 use crate::actor;
 use crate::{BarrierError, ClusterClient, NodeReplicas, NodeVersionStatus, NodeWarmed, QueryError, WriteError};
 
+/// A new cluster reaches its feature level about 6 seconds after its shards are placed.
+const LEVEL_WAIT: Duration = Duration::from_secs(10);
+
 /// A cluster to ask.
 #[tonic::async_trait]
 pub trait Cluster: Send + Sync + 'static {
@@ -99,6 +102,12 @@ impl SharedCluster {
         f: impl Fn(&Catalog) -> bool + Send + Sync,
     ) -> Result<Arc<CatalogSnapshot>, TimedOut> {
         self.cache().wait_for(limit, f).await
+    }
+
+    /// Whether the cluster is at feature level `level`. Waits briefly if the level is about to rise, as it is in a new cluster.
+    pub async fn reaches_level(&self, level: u32) -> bool {
+        let is_settled = |catalog: &Catalog| catalog.level >= level || catalog.next_level().is_none();
+        self.wait_for(LEVEL_WAIT, is_settled).await.is_ok_and(|known| known.catalog.level >= level)
     }
 }
 

@@ -167,6 +167,7 @@ impl Tenants {
             let change = match patch.single_change() {
                 _ if known.catalog.level >= TENANT_ISOLATION => Change::PatchTenant(patch.into()),
                 Some(change) => change,
+                None if self.cluster.reaches_level(TENANT_ISOLATION).await => continue,
                 None => return Err(Error::NotUpgraded),
             };
             match decide::decide(&self.cluster, &change, deadline).await {

@@ -232,7 +232,7 @@ impl Imports {
             read.is_by_hand = true;
             let new = additions::numbers(blocks).filter(|number| !read.additions.contains_key(number));
             let new: BTreeSet<_> = new.take(additions::MAX + 1).collect();
-            let obstacle = if self.cluster.known().catalog.level < TENANT_ISOLATION {
+            let obstacle = if !self.cluster.reaches_level(TENANT_ISOLATION).await {
                 "the cluster's upgrade is not finished".to_owned()
             } else if read.additions.len() + new.len() > additions::MAX {
                 format!(
