@@ -23,45 +23,46 @@ pub struct BackupArgs {
 
 #[derive(Subcommand)]
 enum Act {
-    /// Make a backup while the cluster serves. Everything acknowledged before is in it.
+    /// Create a backup while the cluster keeps serving. It contains everything acknowledged before it started.
     Create {
         #[command(flatten)]
         at: Place,
         #[command(flatten)]
         caller: Caller,
     },
-    /// List the backups in a place, the newest first, those included that were never completed.
+    /// List the backups in a location, newest first, including incomplete ones.
     List {
         #[command(flatten)]
         at: Place,
         #[command(flatten)]
         caller: Caller,
     },
-    /// Read a backup and compare it with its checksums.
+    /// Read a backup and verify its checksums.
     Verify {
         #[command(flatten)]
         at: Place,
-        /// Its name.
+        /// Backup name, as shown by `dnc backup list`.
         name: String,
         #[command(flatten)]
         caller: Caller,
     },
-    /// Restore a backup into a newly founded cluster, of any number of shards and nodes.
+    /// Restore a backup into a new, empty cluster with any number of shards and nodes.
     ///
-    /// All of it is verified before anything is changed, and no check is CLEAR until all of it is there. A restore that
-    /// was interrupted is run again. What nothing lists stays UNKNOWN until `dnc backup confirm`.
+    /// The whole backup is verified before anything changes, and no check is CLEAR until the restore is complete. If it
+    /// is interrupted, run it again. Unlisted numbers stay UNKNOWN until you run `dnc backup confirm`.
     Restore {
         #[command(flatten)]
         at: Place,
-        /// Its name.
+        /// Backup name, as shown by `dnc backup list`.
         name: String,
-        /// No opt-out came after the backup that would have to be brought again: numbers can be CLEAR at once.
+        /// Confirm that no opt-outs since the backup need to be re-entered, so that numbers can be CLEAR as soon as the
+        /// restore is complete.
         #[arg(long)]
         confirm: bool,
         #[command(flatten)]
         caller: Caller,
     },
-    /// Say that opt-outs that came after the restored backup are there again, so that numbers can be CLEAR.
+    /// Confirm that all opt-outs since the restored backup have been re-entered, so that numbers can be CLEAR.
     Confirm {
         #[command(flatten)]
         caller: Caller,
@@ -70,7 +71,9 @@ enum Act {
 
 #[derive(clap::Args)]
 struct Place {
-    /// Where backups are, as the router sees it: file:///folder, or s3://bucket/path with the router's environment's keys.
+    /// Backup location: file:///directory on the router's machine, or s3://bucket/path with the credentials in the
+    /// router's environment.
+    #[arg(value_name = "LOCATION")]
     place: String,
 }
 
@@ -81,11 +84,11 @@ pub async fn run(asked: BackupArgs) -> Result<ExitCode> {
         Act::Create { at: Place { place }, caller } => {
             let done = client(&caller)?.create_backup(CreateBackupRequest { place }, |now| bar.show(&now)).await;
             bar.finish();
-            print(&done.map_err(explain).context("create a backup")?, "complete", caller.output)?;
+            print(&done.map_err(explain).context("failed to create the backup")?, "complete", caller.output)?;
         }
         Act::List { at: Place { place }, caller } => {
             let listed = client(&caller)?.list_backups(ListBackupsRequest { place }).await;
-            let listed = listed.map_err(explain).context("list the backups")?;
+            let listed = listed.map_err(explain).context("failed to list the backups")?;
             match caller.output {
                 Output::Json | Output::Jsonl => output::list(caller.output, &listed, &listed.backups)?,
                 Output::Text => table(&listed.backups)?,
@@ -95,20 +98,21 @@ pub async fn run(asked: BackupArgs) -> Result<ExitCode> {
             let asked = VerifyBackupRequest { place, name };
             let done = client(&caller)?.verify_backup(asked, |now| bar.show(&now)).await;
             bar.finish();
-            print(&done.map_err(explain).context("verify the backup")?, "whole", caller.output)?;
+            print(&done.map_err(explain).context("failed to verify the backup")?, "intact", caller.output)?;
         }
         Act::Restore { at: Place { place }, name, confirm, caller } => {
             let asked = RestoreBackupRequest { place, name, confirm };
             let done = client(&caller)?.restore_backup(asked, |now| bar.show(&now)).await;
             bar.finish();
-            print(&done.map_err(explain).context("restore the backup")?, "restored", caller.output)?;
+            print(&done.map_err(explain).context("failed to restore the backup")?, "restored", caller.output)?;
         }
         Act::Confirm { caller } => {
-            let done = client(&caller)?.confirm_restore().await.map_err(explain).context("confirm the restore")?;
+            let done =
+                client(&caller)?.confirm_restore().await.map_err(explain).context("failed to confirm the restore")?;
             match caller.output {
                 Output::Json | Output::Jsonl => output::json(&done)?,
                 Output::Text => {
-                    output::line(format_args!("numbers can be CLEAR again since revision {}", done.revision))?
+                    output::line(format_args!("numbers can be CLEAR again as of revision {}", done.revision))?
                 }
             }
         }
@@ -132,13 +136,14 @@ fn print(done: &BackupResult, what: &str, how: Output) -> Result<()> {
     output::table(&["FILE", "ENTRIES", "NUMBERS", "BYTES"], &rows)?;
     let Backup { name, revision, began_at, .. } = &backup;
     let bytes = output::thousands(backup.bytes);
-    output::line(format_args!("{name} is {what}: {bytes} bytes, of revision {revision}, begun at {began_at}"))?;
+    output::line(format_args!("{name} is {what}: {bytes} bytes, revision {revision}, started at {began_at}"))?;
     if done.restored_at_revision > 0 {
-        output::line(format_args!("checks are answered from it since revision {}", done.restored_at_revision))?;
+        output::line(format_args!("checks use the restored data as of revision {}", done.restored_at_revision))?;
     }
     if done.unconfirmed {
         output::line(format_args!(
-            "what nothing lists is UNKNOWN until opt-outs that came after {began_at} are there again; then: dnc backup confirm"
+            "unlisted numbers are UNKNOWN until you re-enter the opt-outs received after {began_at} and \
+             run: dnc backup confirm"
         ))?;
     }
     Ok(())

@@ -22,7 +22,8 @@ const EXPORT: &str = "export";
 /// The flag of exports.
 #[derive(clap::Args)]
 pub struct Encryption {
-    /// Encrypt it with the first key of this file (`openssl rand -hex 32`); `dnc decrypt` opens it.
+    /// Encrypt the export with the first key in this file (create one with `openssl rand -hex 32`). Use `dnc decrypt`
+    /// to read it.
     #[arg(long, value_name = "KEY_FILE")]
     encrypt_with: Option<PathBuf>,
 }
@@ -30,12 +31,12 @@ pub struct Encryption {
 /// Arguments of `dnc decrypt`.
 #[derive(clap::Args)]
 pub struct Decrypt {
-    /// The encrypted export.
+    /// Encrypted export file.
     file: PathBuf,
-    /// Where to, for its owner alone. It appears under this name once all of it has been verified. `-` is standard
-    /// output: what comes there is whole only if the exit code is 0.
+    /// Output file. Only its owner can read it, and it appears under this name only after it is fully verified. With
+    /// `-` (standard output), the output is complete only if the exit code is 0.
     out: PathBuf,
-    /// File with keys, one a line. Any of them may be the one.
+    /// Key file, with one key per line. Any of the keys can decrypt.
     #[arg(long, value_name = "KEY_FILE")]
     with: PathBuf,
 }
@@ -51,7 +52,7 @@ pub fn refuse_encrypted(path: &Path) -> Result<()> {
     let mut start = [0; MAGIC.len()];
     // What is read from a pipe would be missing afterwards.
     let is_read = path.is_file() && File::open(path).and_then(|mut file| file.read_exact(&mut start)).is_ok();
-    ensure!(!is_read || start != *MAGIC, "{} is encrypted: open it with `dnc decrypt` first", path.display());
+    ensure!(!is_read || start != *MAGIC, "{} is encrypted; run `dnc decrypt` on it first", path.display());
     Ok(())
 }
 
@@ -63,7 +64,8 @@ impl Encryption {
         let Some(keys) = &self.encrypt_with else {
             return Ok(ExportWriter { out: Whole::create(path)?, sealer: None });
         };
-        let (sealer, head) = Sealer::begin(&Keyring::load(keys)?, EXPORT).context("--encrypt-with names no key")?;
+        let (sealer, head) =
+            Sealer::begin(&Keyring::load(keys)?, EXPORT).context("the --encrypt-with file contains no key")?;
         let mut out = Whole::create(path)?;
         out.write(&head)?;
         Ok(ExportWriter { out, sealer: Some(sealer) })
@@ -84,7 +86,7 @@ impl ExportWriter {
     /// Writes all that a router sends, and says where it is.
     pub async fn receive<T>(mut self, mut pieces: Streaming<T>, chunk: fn(T) -> Vec<u8>, how: Output) -> Result<()> {
         let (bar, mut bytes) = (bar::unknown(), 0);
-        while let Some(piece) = pieces.message().await.context("the export is not whole")?.map(chunk) {
+        while let Some(piece) = pieces.message().await.context("the export is incomplete")?.map(chunk) {
             self.write(&piece)?;
             bytes += piece.len() as u64;
             bar.set_position(bytes);
@@ -117,15 +119,15 @@ impl Decrypt {
         let mut out = Whole::with_mode(self.out.clone(), 0o600)?;
         if let Err(why) = self.copy(opener, &mut out) {
             out.discard();
-            return Err(why.context(format!("decrypt {}", self.file.display())));
+            return Err(why.context(format!("failed to decrypt {}", self.file.display())));
         }
         out.finish().map(|_| ExitCode::SUCCESS)
     }
 
     fn copy(&self, mut opener: Opener, out: &mut Whole) -> Result<()> {
-        let closed = |_| anyhow!("it was changed or cut short, or its key is not in {}", self.with.display());
+        let closed = |_| anyhow!("the file is modified or truncated, or its key is not in {}", self.with.display());
         let mut file = BufReader::new(File::open(&self.file)?);
-        ensure!(file.fill_buf()?.starts_with(MAGIC), "it is no encrypted export");
+        ensure!(file.fill_buf()?.starts_with(MAGIC), "the file is not an encrypted export");
         loop {
             let piece = file.fill_buf()?;
             if piece.is_empty() {

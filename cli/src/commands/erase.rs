@@ -12,9 +12,9 @@ use crate::output;
 /// Arguments of `dnc erase`.
 #[derive(clap::Args)]
 pub struct Erase {
-    /// The number.
+    /// Phone number.
     number: String,
-    /// Say what would be erased, and erase nothing.
+    /// Show what would be erased, without erasing it.
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -25,7 +25,7 @@ pub struct Erase {
 pub async fn run(asked: Erase) -> Result<ExitCode> {
     let request = EraseNumberRequest { phone_number: asked.number, dry_run: asked.dry_run };
     let answer = client(&asked.caller)?.erase_number(request).await;
-    let answer = answer.map_err(explain).context("erase the number")?;
+    let answer = answer.map_err(explain).context("failed to erase the number's personal data")?;
     match asked.caller.output {
         Output::Json | Output::Jsonl => output::json(&answer)?,
         Output::Text => show(answer)?,
@@ -36,9 +36,9 @@ pub async fn run(asked: Erase) -> Result<ExitCode> {
 fn show(answer: EraseNumberResponse) -> Result<()> {
     let done = if answer.dry_run { "would be erased" } else { "erased" };
     let parts = [
-        (answer.opt_outs, "names, notes and sources of opt-outs that stand"),
-        (answer.removed_opt_outs, "words of removed opt-outs"),
-        (answer.ended_exemptions, "proofs and words of ended exemptions"),
+        (answer.opt_outs, "names, notes and sources of active opt-outs"),
+        (answer.removed_opt_outs, "free text of removed opt-outs"),
+        (answer.ended_exemptions, "proofs and free text of ended exemptions"),
     ];
     let mut rows: Vec<_> = parts
         .into_iter()
@@ -51,7 +51,7 @@ fn show(answer: EraseNumberResponse) -> Result<()> {
     for rest in answer.rests {
         let what = [rest.kind.replace('_', "-"), rest.name].join(" ").trim_end().to_owned();
         let count = if rest.count == 0 { "-".to_owned() } else { rest.count.to_string() };
-        rows.push(vec!["stays".to_owned(), what, count, rest.why]);
+        rows.push(vec!["kept".to_owned(), what, count, rest.why]);
     }
     output::table(&["", "WHAT", "COUNT", "WHY"], &rows)
 }

@@ -17,16 +17,16 @@ const QUIET: Duration = Duration::from_secs(2);
 /// Which events.
 #[derive(clap::Args)]
 pub struct Filter {
-    /// Of these types, such as dnc.number.suppressed. Unless given, all but dnc.check.performed.
+    /// Only these event types, such as dnc.number.suppressed (default: all except dnc.check.performed).
     #[arg(long = "type", value_name = "TYPE", value_delimiter = ',')]
     types: Vec<String>,
-    /// Of numbers that match a regular expression, such as '^\+1201'.
+    /// Only phone numbers that match this regular expression, such as '^\+1201'.
     #[arg(long = "numbers", value_name = "PATTERN")]
     patterns: Vec<String>,
-    /// Of these registries, by name or type.
+    /// Only these registries, by name or type.
     #[arg(long = "registry", value_name = "NAME", value_delimiter = ',')]
     providers: Vec<String>,
-    /// Of these severities: low, medium, high, critical.
+    /// Only these severities: low, medium, high, critical.
     #[arg(long = "severity", value_name = "SEVERITY", value_delimiter = ',')]
     severities: Vec<String>,
 }
@@ -34,10 +34,10 @@ pub struct Filter {
 /// Arguments of `dnc events`.
 #[derive(clap::Args)]
 pub struct Events {
-    /// Go on until Ctrl-C, on another router if one fails.
+    /// Stream events until Ctrl-C. If a router fails, continue on another one.
     #[arg(short, long, required_unless_present = "cursor")]
     follow: bool,
-    /// Begin behind the event that had this cursor. Without --follow, end when nothing has come for two seconds.
+    /// Start after the event with this cursor. Without --follow, exit after 2 seconds without an event.
     #[arg(long)]
     cursor: Option<String>,
     #[command(flatten)]
@@ -50,7 +50,7 @@ pub struct Events {
 pub async fn run(asked: Events) -> Result<ExitCode> {
     let mut cursor = asked.cursor.unwrap_or_default();
     let request = SubscribeRequest { filter: Some(asked.filter.into()), cursor: cursor.clone() };
-    let mut events = client(&asked.caller)?.subscribe(request).await.map_err(explain).context("subscribe")?;
+    let mut events = client(&asked.caller)?.subscribe(request).await.map_err(explain).context("failed to subscribe")?;
     let mut interrupted = std::pin::pin!(tokio::signal::ctrl_c());
     let ended = loop {
         let event = tokio::select! {
@@ -63,8 +63,8 @@ pub async fn run(asked: Events) -> Result<ExitCode> {
             Err(why) => break Err(explain(why)),
         }
     };
-    output::note(format_args!("to go on from here: --cursor {cursor}"));
-    ended.context("follow the events").map(|()| ExitCode::SUCCESS)
+    output::note(format_args!("to resume from here: --cursor {cursor}"));
+    ended.context("the event stream failed").map(|()| ExitCode::SUCCESS)
 }
 
 /// Prints one, and gives its cursor back.
@@ -74,7 +74,7 @@ fn show(event: Event, output: Output) -> Result<String> {
         ("dnc.stream.bookmark" | "dnc.stream.closing", _) => {}
         (_, Output::Json | Output::Jsonl) => output::line(&event.json)?,
         (kind, Output::Text) => {
-            let json: Value = serde_json::from_str(&event.json).context("read an event")?;
+            let json: Value = serde_json::from_str(&event.json).context("failed to parse an event")?;
             let fields = json["data"].as_object().into_iter().flatten().filter(|(name, _)| *name != "phone_number");
             let said = fields.map(|(name, value)| (name, text(value))).filter(|(_, value)| !value.is_empty());
             let said: Vec<String> = said.map(|(name, value)| format!("{name}={}", super::plain(&value))).collect();

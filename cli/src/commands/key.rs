@@ -24,25 +24,25 @@ pub struct KeyArgs {
 
 #[derive(Subcommand)]
 enum Act {
-    /// Make a key. It is shown once, or written to a file.
+    /// Create an API key. It is shown only once, or written to a file.
     Create(Create),
-    /// Show the keys that you may see: those of your tenant, or all.
+    /// List your tenant's API keys, or all keys if yours is cluster-wide.
     List {
         #[command(flatten)]
         caller: Caller,
     },
-    /// Make a successor of a key. Both are good until the old one ends.
+    /// Replace an API key with a new one. Both are valid until the old one expires.
     Rotate(Rotate),
-    /// End a key at once: when this returns no router takes it.
+    /// Revoke an API key immediately. Once this returns, no router accepts the key.
     Revoke {
-        /// Its id, as `dnc key list` shows it.
+        /// Key ID, as shown by `dnc key list`.
         id: String,
         #[command(flatten)]
         caller: Caller,
     },
-    /// Make the first admin's key, without any router: the setting `admin_key_file` names its file.
+    /// Generate the bootstrap admin key, without a cluster. Set `admin_key_file` on each router to its file.
     Generate {
-        /// A new file, which only its owner may read.
+        /// Output file. It must not exist yet, and only its owner can read it.
         #[arg(long, value_name = "FILE")]
         out: PathBuf,
     },
@@ -50,18 +50,19 @@ enum Act {
 
 #[derive(clap::Args)]
 struct Create {
-    /// Whose it is: small letters, digits, '-', '_' and '.'.
+    /// Name of the key, such as the client that uses it: lowercase letters, digits, '-', '_' and '.'.
     name: String,
-    /// What it is for.
+    /// Role, which determines the key's permissions.
     #[arg(long, value_enum)]
     role: Role,
-    /// It calls for any tenant, and for the cluster itself. Without this it is a key of the tenant alone.
-    #[arg(long)]
+    /// Create a cluster-wide key, which can act for any tenant and for the cluster itself. By default, a key belongs to
+    /// one tenant.
+    #[arg(long, visible_alias = "cluster-wide")]
     whole_cluster: bool,
-    /// When it ends, from now: `90d`, `12h`. It does not unless given.
-    #[arg(long, value_name = "TIME", value_parser = seconds, default_value = "0s")]
+    /// Time until the key expires, such as `90d` or `12h`. 0s means never.
+    #[arg(long, value_name = "DURATION", value_parser = seconds, default_value = "0s")]
     expires_in: u64,
-    /// Numbers that it may ask about each second, on each router. Nothing limits it unless given.
+    /// Rate limit on each router, in phone numbers per second. 0 means unlimited.
     #[arg(long, value_name = "COUNT", default_value_t = 0)]
     numbers_per_second: u32,
     #[command(flatten)]
@@ -72,16 +73,16 @@ struct Create {
 
 #[derive(clap::Args)]
 struct Rotate {
-    /// The id of the key that ends.
+    /// ID of the key to replace.
     id: String,
-    /// How long it is good still: a minute at least.
-    #[arg(long, value_name = "TIME", value_parser = seconds, default_value = "24h")]
+    /// How long the old key stays valid (at least 1 minute).
+    #[arg(long, value_name = "DURATION", value_parser = seconds, default_value = "24h")]
     overlap: u64,
-    /// The new key expires when the old one would have.
+    /// Give the new key the old key's expiration time.
     #[arg(long, conflicts_with = "expires_in")]
     keep_expiry: bool,
-    /// When the new one ends, from now. It does not unless given.
-    #[arg(long, value_name = "TIME", value_parser = seconds, default_value = "0s")]
+    /// Time until the new key expires, such as `90d`. 0s means never.
+    #[arg(long, value_name = "DURATION", value_parser = seconds, default_value = "0s")]
     expires_in: u64,
     #[command(flatten)]
     shown: Shown,
@@ -92,7 +93,7 @@ struct Rotate {
 /// Where the key goes.
 #[derive(clap::Args)]
 struct Shown {
-    /// Write the key to this new file, which only its owner may read, and do not show it.
+    /// Write the key to this new file instead of showing it. Only the file's owner can read it.
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
 }
@@ -100,17 +101,17 @@ struct Shown {
 /// What a key is for. docs/security/callers.md has the table of what each may do.
 #[derive(Clone, Copy, ValueEnum)]
 enum Role {
-    /// Everything.
+    /// Has all permissions.
     Admin,
-    /// Keeps lists and opt-outs, and reads the reports.
+    /// Manages lists, opt-outs and exemptions, checks numbers, and reads reports and the audit log.
     Compliance,
-    /// Checks numbers, and enters the opt-outs of people who were called.
+    /// Checks numbers, reports calls, and adds the opt-outs of called parties.
     Telephony,
-    /// Watches, and revokes keys.
+    /// Reads events, reports and the audit log, and manages API keys.
     Security,
-    /// Runs the machines.
+    /// Manages tenants, nodes, upgrades and backups.
     Operator,
-    /// Looks, and changes nothing.
+    /// Reads settings, rules and statistics.
     Reader,
 }
 
@@ -123,7 +124,10 @@ pub async fn run(asked: KeyArgs) -> Result<ExitCode> {
         Act::Revoke { id, caller } => revoke(&id, &caller).await?,
         Act::Generate { out } => {
             write(&out, dnc_router::generate_api_key().expose())?;
-            output::line(format_args!("the key is in {}: give it to each router as admin_key_file", out.display()))?;
+            output::line(format_args!(
+                "wrote the key to {}; set admin_key_file to this file on each router",
+                out.display()
+            ))?;
         }
     }
     Ok(ExitCode::SUCCESS)
@@ -138,7 +142,7 @@ async fn create(asked: Create) -> Result<()> {
         expires_in: asked.expires_in,
         numbers_per_s: asked.numbers_per_second,
     };
-    let made = client.create_key(request).await.map_err(explain).context("make the key")?;
+    let made = client.create_key(request).await.map_err(explain).context("failed to create the key")?;
     show(&made, &asked.shown, &asked.caller)
 }
 
@@ -150,14 +154,14 @@ async fn rotate(asked: Rotate) -> Result<()> {
         expires_in: asked.expires_in,
         keep_expiry: asked.keep_expiry,
     };
-    let made = client.rotate_key(request).await.map_err(explain).context("rotate the key")?;
+    let made = client.rotate_key(request).await.map_err(explain).context("failed to rotate the key")?;
     made.notes.iter().for_each(output::warning);
     show(&made, &asked.shown, &asked.caller)
 }
 
 async fn list(caller: &Caller) -> Result<()> {
     let client = super::client(caller)?;
-    let answer = client.list_keys().await.map_err(explain).context("list the keys")?;
+    let answer = client.list_keys().await.map_err(explain).context("failed to list the keys")?;
     match caller.output {
         Output::Json | Output::Jsonl => output::list(caller.output, &answer, &answer.keys),
         Output::Text => {
@@ -177,10 +181,10 @@ async fn list(caller: &Caller) -> Result<()> {
 
 async fn revoke(id: &str, caller: &Caller) -> Result<()> {
     let client = super::client(caller)?;
-    let key = client.revoke_key(id).await.map_err(explain).context("revoke the key")?;
+    let key = client.revoke_key(id).await.map_err(explain).context("failed to revoke the key")?;
     match caller.output {
         Output::Json | Output::Jsonl => output::json(&key),
-        Output::Text => output::line(format_args!("key {} ({}) is revoked: no router takes it", key.id, key.name)),
+        Output::Text => output::line(format_args!("key {} ({}) is revoked: no router accepts it", key.id, key.name)),
     }
 }
 
@@ -188,17 +192,24 @@ async fn revoke(id: &str, caller: &Caller) -> Result<()> {
 fn show(made: &CreatedKey, shown: &Shown, caller: &Caller) -> Result<()> {
     let key = made.key.clone().unwrap_or_default();
     if let Some(file) = &shown.out {
-        write(file, &made.secret).with_context(|| format!("the key is lost; revoke it: dnc key revoke {}", key.id))?;
+        write(file, &made.secret)
+            .with_context(|| format!("the key was created but not saved; revoke it: dnc key revoke {}", key.id))?;
     }
     match (caller.output, &shown.out) {
         (Output::Json | Output::Jsonl, Some(_)) => output::json(&key),
         (Output::Json | Output::Jsonl, None) => output::json(made),
         (Output::Text, Some(file)) => {
             let file = file.display();
-            output::line(format_args!("key {} ({}, {}) of {} is in {file}", key.id, key.name, key.role, of(&key)))
+            output::line(format_args!("key {} ({}, {}) for {} written to {file}", key.id, key.name, key.role, of(&key)))
         }
         (Output::Text, None) => {
-            output::note(format_args!("key {} ({}, {}) of {}, shown this once:", key.id, key.name, key.role, of(&key)));
+            output::note(format_args!(
+                "key {} ({}, {}) for {}, shown only once:",
+                key.id,
+                key.name,
+                key.role,
+                of(&key)
+            ));
             output::line(&made.secret)
         }
     }
@@ -217,12 +228,12 @@ fn write(path: &Path, key: &str) -> Result<()> {
         // A pipe cannot be synced.
         if file.metadata()?.is_file() { file.sync_all() } else { Ok(()) }
     };
-    written().with_context(|| format!("write the key to {}", path.display()))
+    written().with_context(|| format!("failed to write the key to {}", path.display()))
 }
 
 /// Reads a time such as `90d`; a day has 24 hours.
 fn seconds(text: &str) -> Result<u64, String> {
-    let wrong = || "a time such as 90d, 12h or 30m".to_owned();
+    let wrong = || "expected a duration, such as 90d, 12h or 30m".to_owned();
     let span: Span = text.parse().map_err(|_| wrong())?;
     let time: SignedDuration = span.to_duration(jiff::SpanRelativeTo::days_are_24_hours()).map_err(|_| wrong())?;
     u64::try_from(time.as_secs()).map_err(|_| wrong())

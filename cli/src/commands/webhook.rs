@@ -20,39 +20,40 @@ pub struct WebhookArgs {
 
 #[derive(clap::Subcommand)]
 enum Command {
-    /// Send events to a URL from now on. The secret that signs them is shown once.
+    /// Add an outbound webhook, which sends new events to a URL. Its signing secret is shown only once.
     Add {
         #[command(flatten)]
         which: Which,
-        /// Where to.
+        /// URL that receives the events.
         url: String,
         #[command(flatten)]
         filter: Filter,
     },
-    /// Take text messages from a provider: a STOP becomes an opt-out.
+    /// Add an inbound webhook, which turns STOP text messages from a provider into opt-outs.
     AddInbound {
         #[command(flatten)]
         which: Which,
-        /// Who sends them.
+        /// SMS provider that sends the messages.
         #[arg(long, value_parser = ["twilio", "telnyx", "bandwidth"])]
         provider: String,
         /// File with Twilio's auth token, Telnyx's public key, or user:password for Bandwidth; - for standard input.
         #[arg(long, value_name = "FILE")]
         secret_file: PathBuf,
-        /// For Twilio: the URL that it calls, as it is entered there. It leads to /api/v1/dnc/inbound/TENANT/NAME.
+        /// For Twilio: the webhook URL, exactly as configured at Twilio. It must lead to
+        /// /api/v1/dnc/inbound/TENANT/NAME.
         #[arg(long, required_if_eq("provider", "twilio"))]
         url: Option<String>,
-        /// For which calls a STOP holds: tenant, "brand NAME" or "campaign NAME".
+        /// Scope of the opt-outs: tenant, "brand NAME" or "campaign NAME".
         #[arg(long, default_value = "tenant")]
         scope: String,
     },
-    /// Show the tenant's webhooks, and how each stands.
+    /// List the tenant's webhooks and their status.
     List(Caller),
-    /// Send nothing for now. Events wait, for a week at most.
+    /// Pause a webhook. Undelivered events are kept for up to a week.
     Pause(Which),
-    /// Go on where it was.
+    /// Resume a paused webhook where delivery stopped.
     Resume(Which),
-    /// Change the URL or the secret.
+    /// Change a webhook's URL or secret.
     #[command(group = clap::ArgGroup::new("change").required(true).multiple(true))]
     Update {
         #[command(flatten)]
@@ -63,11 +64,11 @@ enum Command {
         /// File with the new secret; - for standard input.
         #[arg(long, value_name = "FILE", group = "change")]
         secret_file: Option<PathBuf>,
-        /// Make a new secret for an outbound one. The one before signs too, for a day.
+        /// Generate a new secret for an outbound webhook. The old secret also signs events for 1 day.
         #[arg(long, group = "change", conflicts_with = "secret_file")]
         rotate: bool,
     },
-    /// Delete one. What it has not sent yet is not sent.
+    /// Delete a webhook. Undelivered events are not sent.
     Remove(Which),
 }
 
@@ -100,7 +101,11 @@ pub async fn run(asked: WebhookArgs) -> Result<ExitCode> {
             which.update(UpdateWebhookRequest { url, secret, rotate, ..Default::default() }).await
         }
         Command::Remove(Which { name, caller }) => {
-            client(&caller)?.delete_webhook(name.clone()).await.map_err(explain).context("delete the webhook")?;
+            client(&caller)?
+                .delete_webhook(name.clone())
+                .await
+                .map_err(explain)
+                .context("failed to delete the webhook")?;
             match caller.output {
                 Output::Json | Output::Jsonl => output::json(&serde_json::json!({ "deleted": name })),
                 Output::Text => output::line(format_args!("webhook {name} is deleted")),
@@ -112,14 +117,14 @@ pub async fn run(asked: WebhookArgs) -> Result<ExitCode> {
 
 fn secret(file: &Path) -> Result<String> {
     let text = if file == "-" { std::io::read_to_string(std::io::stdin()) } else { std::fs::read_to_string(file) };
-    let text = text.with_context(|| format!("read {}", file.display()))?;
+    let text = text.with_context(|| format!("failed to read {}", file.display()))?;
     let secret = text.trim_start_matches('\u{feff}').trim();
     anyhow::ensure!(!secret.is_empty(), "{} is empty", file.display());
     Ok(secret.into())
 }
 
 async fn list(caller: &Caller) -> Result<()> {
-    let listed = client(caller)?.webhooks().await.map_err(explain).context("list the webhooks")?;
+    let listed = client(caller)?.webhooks().await.map_err(explain).context("failed to list the webhooks")?;
     match caller.output {
         Output::Json | Output::Jsonl => output::list(caller.output, &listed, &listed.webhooks),
         Output::Text if listed.webhooks.is_empty() => output::line("no webhooks"),
@@ -145,13 +150,13 @@ impl Which {
     async fn create(self, request: CreateWebhookRequest) -> Result<()> {
         let made =
             client(&self.caller)?.create_webhook(CreateWebhookRequest { name: self.name.clone(), ..request }).await;
-        self.show(made.map_err(explain).context("make the webhook")?)
+        self.show(made.map_err(explain).context("failed to create the webhook")?)
     }
 
     async fn update(self, request: UpdateWebhookRequest) -> Result<()> {
         let changed =
             client(&self.caller)?.update_webhook(UpdateWebhookRequest { name: self.name.clone(), ..request }).await;
-        self.show(changed.map_err(explain).context("change the webhook")?)
+        self.show(changed.map_err(explain).context("failed to update the webhook")?)
     }
 
     fn show(&self, now: CreatedWebhook) -> Result<()> {
@@ -162,7 +167,7 @@ impl Which {
         if now.secret.is_empty() {
             Ok(())
         } else {
-            output::line(format_args!("\nits secret, shown this once: {}", now.secret))
+            output::line(format_args!("\nsigning secret, shown only once: {}", now.secret))
         }
     }
 }

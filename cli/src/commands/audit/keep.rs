@@ -10,23 +10,24 @@ use crate::output::{self, thousands};
 
 #[derive(clap::Args)]
 pub struct Policy {
-    /// What becomes of checks. `strict` answers UNKNOWN unless the record is replicated.
-    #[arg(long, value_name = "HOW", value_parser = ["off", "best_effort", "strict"])]
+    /// How checks are recorded. With `strict`, a check returns UNKNOWN unless its record is replicated.
+    #[arg(long, value_name = "MODE", value_parser = ["off", "best_effort", "strict"])]
     recording: Option<String>,
-    /// Days that records of checks are kept.
+    /// Retention period for check records, in days.
     #[arg(long, value_name = "DAYS", value_parser = clap::value_parser!(u32).range(1..))]
     keep_checks: Option<u32>,
-    /// Days that records of changes are kept.
+    /// Retention period for change records, in days.
     #[arg(long, value_name = "DAYS", value_parser = clap::value_parser!(u32).range(1..))]
     keep_changes: Option<u32>,
-    /// Days that records of calls are kept.
+    /// Retention period for call records, in days.
     #[arg(long, value_name = "DAYS", value_parser = clap::value_parser!(u32).range(1..))]
     keep_calls: Option<u32>,
-    /// Keep records for fewer days than now: older ones are destroyed within the hour.
+    /// Allow a shorter retention period than the current one. Older records are destroyed within an hour.
     #[arg(long)]
     shorten: bool,
-    /// Put a legal hold on the records, for this reason: nothing expires, and nobody is erased.
+    /// Place a legal hold, with this reason. No record expires or can be erased during the hold.
     #[arg(long, value_name = "REASON", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    #[arg(visible_alias = "legal-hold")]
     hold: Option<String>,
     /// Lift the legal hold.
     #[arg(long, conflicts_with = "hold")]
@@ -37,15 +38,15 @@ pub struct Policy {
 
 #[derive(clap::Args)]
 pub struct Erase {
-    /// The number.
+    /// Phone number.
     number: String,
-    /// Count its records, and erase nothing.
+    /// Count the records without erasing them.
     #[arg(long)]
     dry_run: bool,
-    /// Only records of this day (UTC) and later.
+    /// Only records on or after this date (UTC).
     #[arg(long, value_name = "DATE")]
     first_day: Option<Date>,
-    /// Only records of this day and earlier.
+    /// Only records on or before this date (UTC).
     #[arg(long, value_name = "DATE")]
     last_day: Option<Date>,
     #[command(flatten)]
@@ -53,24 +54,24 @@ pub struct Erase {
 }
 
 pub async fn status(caller: &Caller) -> Result<()> {
-    show(caller, &client(caller)?.audit_status().await.map_err(explain).context("ask for the audit log")?)
+    show(caller, &client(caller)?.audit_status().await.map_err(explain).context("failed to get the audit log status")?)
 }
 
 pub async fn close(caller: &Caller) -> Result<()> {
-    show(caller, &client(caller)?.close_audit().await.map_err(explain).context("close the audit log")?)
+    show(caller, &client(caller)?.close_audit().await.map_err(explain).context("failed to close the audit log")?)
 }
 
 fn show(caller: &Caller, status: &AuditStatus) -> Result<()> {
     if caller.output != Output::Text {
         return output::json(status);
     }
-    let log = if status.open { "open" } else { "none is open: give a router audit.place and audit.key_file" };
+    let log = if status.open { "open" } else { "not open: set audit.place and audit.key_file on a router" };
     let mut lines = vec![("log", log.to_owned())];
     if status.open {
         lines.extend([
             ("public key", status.public_key.clone()),
             ("entries", thousands(status.entries)),
-            ("all archived at", plain(&status.archived_at)),
+            ("fully archived at", plain(&status.archived_at)),
             ("archive", if status.has_archive { "on this router" } else { "on other routers" }.into()),
         ]);
     }
@@ -82,8 +83,8 @@ fn show(caller: &Caller, status: &AuditStatus) -> Result<()> {
 fn policy(policy: &AuditPolicy) -> [(&'static str, String); 3] {
     let AuditPolicy { recording, keep_checks_days: checks, keep_changes_days: changes, keep_calls_days: calls, hold } =
         policy;
-    let kept = format!("checks {checks} days, changes {changes}, calls {calls}");
-    [("recording", recording.clone()), ("kept", kept), ("legal hold", plain(hold))]
+    let kept = format!("checks {checks} days, changes {changes} days, calls {calls} days");
+    [("recording", recording.clone()), ("retention", kept), ("legal hold", plain(hold))]
 }
 
 // === impl Policy ===
@@ -98,8 +99,11 @@ impl Policy {
             shorten: self.shorten,
             hold: self.hold.or(self.lift_hold.then(String::new)),
         };
-        let now =
-            client(&self.caller)?.set_audit_policy(request).await.map_err(explain).context("change the policy")?;
+        let now = client(&self.caller)?
+            .set_audit_policy(request)
+            .await
+            .map_err(explain)
+            .context("failed to change the audit policy")?;
         match self.caller.output {
             Output::Json | Output::Jsonl => output::json(&now),
             Output::Text => output::fields(policy(&now)),
@@ -114,13 +118,14 @@ impl Erase {
         let [first_day, last_day] =
             [self.first_day, self.last_day].map(|day| day.map(|day| day.to_string()).unwrap_or_default());
         let request = EraseAuditRequest { phone_number: self.number, dry_run: self.dry_run, first_day, last_day };
-        let done = client(&self.caller)?.erase_audit(request).await.map_err(explain).context("erase the records")?;
+        let done =
+            client(&self.caller)?.erase_audit(request).await.map_err(explain).context("failed to erase the records")?;
         if self.caller.output != Output::Text {
             return output::json(&done);
         }
         let what = if done.dry_run { "would be erased" } else { "erased" };
         output::line(format_args!("{} records in {} blocks {what}", thousands(done.records), thousands(done.blocks)))?;
-        output::note("proofs, exports and copies of the archive's keys that were made before still hold them");
+        output::note("earlier proofs, exports and copies of the archive's keys still give access to these records");
         Ok(())
     }
 }

@@ -20,27 +20,30 @@ pub struct AuditArgs {
 
 #[derive(clap::Subcommand)]
 enum Command {
-    /// Show whether a log is open, its public key, and the tenant's policy.
+    /// Show whether the audit log is open, its public key, and the tenant's audit policy.
     Status(Caller),
-    /// Show all that is recorded of a number, in the order of time.
+    /// Show all records for a phone number, oldest first.
     History(records::History),
-    /// Find records by time, call id, verdict or kind.
+    /// Search records by time, call ID, verdict or kind.
     Search(records::Search),
-    /// Write the proof of a record: one file, which is verified without a cluster.
+    /// Write the proof of a record: one file that anyone can verify without a cluster.
     Prove(records::Prove),
-    /// Verify a proof or a whole archive with the public key alone, or have a router verify its archive.
+    /// Verify a proof or an archive offline with the public key, or have a router verify its archive.
     ///
-    /// Exit code 0: it holds. 1: it does not. 2: it could not be verified.
+    /// Exit code 0: valid. 1: invalid. 2: could not be verified.
     Verify(verify::Verify),
-    /// Write records as CSV or Parquet.
+    /// Export records as CSV or Parquet.
     Export(records::Export),
-    /// Change whether the tenant's checks wait for their records, how long records are kept, and the legal hold.
+    /// Change the tenant's audit policy: recording mode, retention and legal hold.
     Policy(keep::Policy),
-    /// Make the tenant's records of a number unreadable for good. All other proofs hold.
+    /// Permanently erase the tenant's audit records for a phone number. All other proofs remain valid.
     Erase(keep::Erase),
-    /// Stop recording. A router that has an archive opens a log again at once: another one, if its archive is empty.
+    /// Close the audit log and stop recording.
+    ///
+    /// First remove audit.place from all routers. A router that still has an archive immediately reopens the log, or
+    /// opens a new one if its archive is empty.
     Close(Caller),
-    /// Run a witness: it co-signs a log for as long as that only grows.
+    /// Run a witness, which co-signs the log's checkpoints as long as the log is append-only.
     Witness(witness::Witness),
 }
 

@@ -20,39 +20,39 @@ const MAX_HISTORY: usize = 100_000;
 /// When.
 #[derive(clap::Args)]
 struct Times {
-    /// From this day (UTC) or time on, such as 2026-12-21 or 2026-12-21T14:30:00-05:00. Fewer days are read sooner.
-    #[arg(long, value_name = "WHEN")]
+    /// Start date (UTC) or time, such as 2026-12-21 or 2026-12-21T14:30:00-05:00. A shorter range is faster to search.
+    #[arg(long, value_name = "TIME")]
     from: Option<String>,
-    /// Until the end of this day, or this time.
-    #[arg(long, value_name = "WHEN")]
+    /// End date (inclusive) or time.
+    #[arg(long, value_name = "TIME")]
     until: Option<String>,
 }
 
 /// Which records.
 #[derive(clap::Args)]
 struct Filter {
-    /// Of this number.
+    /// Only records for this phone number.
     #[arg(long)]
     number: Option<String>,
     #[command(flatten)]
     times: Times,
-    /// Checks and calls with this id.
+    /// Only checks and calls with this call ID.
     #[arg(long, value_name = "ID")]
     call_id: Option<String>,
-    /// Checks with this verdict.
+    /// Only checks with this verdict.
     #[arg(long, value_parser = ["clear", "listed", "unknown"], ignore_case = true)]
     verdict: Option<String>,
-    /// Of this kind.
+    /// Only records of this kind.
     #[arg(long, value_parser = ["checks", "changes", "calls"])]
     kind: Option<String>,
-    /// Those of the whole cluster instead of the tenant's: shared lists, tenants, nodes, gaps.
+    /// Use the cluster-wide records (shared lists, tenants, nodes, gaps) instead of the tenant's.
     #[arg(long)]
     cluster: bool,
 }
 
 #[derive(clap::Args)]
 pub struct History {
-    /// The number.
+    /// Phone number.
     number: String,
     #[command(flatten)]
     times: Times,
@@ -72,13 +72,13 @@ pub struct Search {
 
 #[derive(clap::Args)]
 pub struct Prove {
-    /// The id of a record, such as 12:5; or a number, for its last check.
+    /// Record ID, such as 12:5, or a phone number to prove its last check.
     record: String,
-    /// Where the proof goes; standard output if it is left out.
+    /// Output file (default: standard output).
     file: Option<PathBuf>,
     #[command(flatten)]
     times: Times,
-    /// It is a record of the whole cluster.
+    /// Prove a cluster-wide record instead of one of the tenant's.
     #[arg(long)]
     cluster: bool,
     #[command(flatten)]
@@ -87,9 +87,9 @@ pub struct Prove {
 
 #[derive(clap::Args)]
 pub struct Export {
-    /// Where to; standard output if it is left out. A file appears under its name once it is whole.
+    /// Output file (default: standard output). The file appears under this name only when it is complete.
     file: Option<PathBuf>,
-    /// The form; by default that of the file's name, else CSV.
+    /// File format (default: parquet if the file name ends in .parquet, otherwise csv).
     #[arg(long, value_parser = ["csv", "parquet"])]
     format: Option<String>,
     #[command(flatten)]
@@ -124,10 +124,12 @@ async fn find(
 
 /// All records that a filter lets through, in the order of time.
 async fn history(client: &Client, filter: &AuditFilter) -> Result<Vec<AuditRecord>> {
-    let (mut found, more) =
-        find(client, filter, MAX_HISTORY, String::new()).await.map_err(explain).context("search")?;
+    let (mut found, more) = find(client, filter, MAX_HISTORY, String::new())
+        .await
+        .map_err(explain)
+        .context("failed to search the audit log")?;
     if !more.is_empty() {
-        bail!("there are more than {MAX_HISTORY} records: name some days with --from and --until");
+        bail!("there are more than {MAX_HISTORY} records; narrow the range with --from and --until");
     }
     found.sort_by(|one, other| one.at.cmp(&other.at));
     Ok(found)
@@ -171,7 +173,10 @@ pub fn list(evidence: &Evidence) -> String {
         () if !rule_id.is_empty() => format!("rule {rule_id}"),
         () if !suppression_id.is_empty() => format!("{registry} entry {suppression_id}"),
         () if *version == 0 => registry.clone(),
-        () => format!("{registry} version {version} of {list_date}{}", if *lifted { ", lifted" } else { "" }),
+        () => format!(
+            "{registry} version {version} of {list_date}{}",
+            if *lifted { ", overridden by an exemption" } else { "" }
+        ),
     }
 }
 
@@ -201,7 +206,7 @@ impl From<Filter> for AuditFilter {
 impl History {
     pub async fn run(self) -> Result<()> {
         if self.number.is_empty() {
-            bail!("the number is empty");
+            bail!("the phone number is empty");
         }
         let records = history(&client(&self.caller)?, &self.times.of(self.number)).await?;
         match self.caller.output {
@@ -226,19 +231,19 @@ impl Prove {
             self.record
         } else {
             let checks = AuditFilter { kind: "checks".into(), ..self.times.of(self.record) };
-            history(&client, &checks).await?.pop().context("no check of this number is recorded for that time")?.id
+            history(&client, &checks).await?.pop().context("no check of this number is recorded in that time range")?.id
         };
         let proved = client.prove_record(ProveRecordRequest { id: id.clone(), cluster: self.cluster }).await;
-        let proved = proved.map_err(explain).context("prove the record")?;
+        let proved = proved.map_err(explain).context("failed to prove the record")?;
         for witness in &proved.missing_witnesses {
-            output::note(format_args!("the witness {witness} has not signed it"));
+            output::note(format_args!("witness {witness} has not signed this proof"));
         }
         let mut out = Whole::create(self.file)?;
         out.write(proved.proof.as_bytes())?;
         let Some(path) = out.finish()? else { return Ok(()) };
         match self.caller.output {
             Output::Json | Output::Jsonl => output::json(&json!({ "file": path.display().to_string(), "record": id })),
-            Output::Text => output::line(format_args!("{}: the proof of record {id}", path.display())),
+            Output::Text => output::line(format_args!("{}: proof of record {id}", path.display())),
         }
     }
 }
@@ -249,7 +254,11 @@ impl Export {
             self.file.as_ref().and_then(|file| file.extension()).is_some_and(|end| end.eq_ignore_ascii_case("parquet"));
         let format = self.format.unwrap_or_else(|| if is_parquet { "parquet" } else { "csv" }.into());
         let request = ExportAuditRequest { filter: Some(self.filter.into()), format };
-        let pieces = client(&self.caller)?.export_audit(request).await.map_err(explain).context("export")?;
+        let pieces = client(&self.caller)?
+            .export_audit(request)
+            .await
+            .map_err(explain)
+            .context("failed to export the audit log")?;
         self.encryption.create(self.file)?.receive(pieces, |piece| piece.chunk, self.caller.output).await
     }
 }

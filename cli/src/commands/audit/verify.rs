@@ -24,23 +24,24 @@ const MAX_FILE: u64 = 16 << 20;
 
 #[derive(clap::Args)]
 pub struct Verify {
-    /// The file of a proof, or an archive: its folder, or s3://bucket/path. Without it, a router verifies its own archive.
+    /// Proof file, or archive location (a directory or s3://bucket/path). If omitted, a router verifies its own
+    /// archive.
     #[arg(requires = "public_key")]
     path: Option<String>,
-    /// The log's public key, or a file with it. Take it from your own records, not from whoever hands you the proof.
+    /// The log's public key, or a file that contains it. Use your own copy, not one that came with the proof.
     #[arg(long, value_name = "KEY", value_parser = |text: &str| public_key(text, Role::Log), requires = "path")]
     public_key: Option<PublicKey>,
-    /// The public key of a witness that must have signed, or a file with it.
+    /// Require the signature of this witness: its public key, or a file that contains it.
     #[arg(long, value_name = "KEY", value_parser = |text: &str| public_key(text, Role::Witness), requires = "path")]
     witness: Vec<PublicKey>,
-    /// A checkpoint that was seen before, such as a witness's: the archive must begin with what it vouches for.
+    /// An earlier checkpoint, such as a witness's. The archive must be an extension of it.
     #[arg(long, value_name = "FILE", requires = "path")]
     since: Vec<PathBuf>,
-    /// The routers' audit.key_file: with it the blocks of an archive are opened too.
-    #[arg(long, value_name = "FILE", requires = "path")]
+    /// Also decrypt and verify the archive's blocks, with this key file (the routers' audit.key_file).
+    #[arg(long, visible_alias = "decrypt-with", value_name = "FILE", requires = "path")]
     open_with: Option<PathBuf>,
-    /// Where the keys of the archive are, if they have a place of their own.
-    #[arg(long, value_name = "PLACE", requires = "path")]
+    /// Location of the archive's keys, if they are stored separately (the routers' audit.keys_place).
+    #[arg(long, visible_alias = "keys-location", value_name = "LOCATION", requires = "path")]
     keys_place: Option<String>,
     #[command(flatten)]
     caller: Caller,
@@ -50,7 +51,9 @@ pub struct Verify {
 pub fn public_key(given: &str, role: Role) -> Result<PublicKey, String> {
     let key: PublicKey = match given.parse() {
         Ok(key) => key,
-        Err(why) if !Path::new(given).exists() => return Err(format!("there is no such file, and {why}")),
+        Err(why) if !Path::new(given).exists() => {
+            return Err(format!("neither an existing file nor a public key: {why}"));
+        }
         Err(_) => text(Path::new(given)).and_then(|text| Ok(text.parse()?)).map_err(|why| format!("{why:#}"))?,
     };
     match (key.role(), role) {
@@ -67,7 +70,7 @@ fn text(path: &Path) -> Result<String> {
         std::io::Read::read_to_end(&mut std::io::Read::take(std::fs::File::open(path)?, MAX_FILE), &mut bytes)
             .map(|_| bytes)
     };
-    let bytes = read().with_context(|| format!("read {}", path.display()))?;
+    let bytes = read().with_context(|| format!("failed to read {}", path.display()))?;
     Ok(as_written(&String::from_utf8_lossy(&bytes)))
 }
 
@@ -82,7 +85,8 @@ fn as_written(text: &str) -> String {
 impl Verify {
     pub async fn run(self) -> Result<ExitCode> {
         let (Some(place), Some(key)) = (&self.path, &self.public_key) else {
-            let found = client(&self.caller)?.verify_audit().await.map_err(explain).context("verify the archive")?;
+            let found =
+                client(&self.caller)?.verify_audit().await.map_err(explain).context("failed to verify the archive")?;
             return self.show_archive(&found);
         };
         if !place.contains("://") && !Path::new(place).is_dir() {
@@ -97,12 +101,12 @@ impl Verify {
             since: self.since.iter().map(open).collect::<Result<_>>()?,
             witnesses: &self.witness,
         };
-        self.show_archive(&dnc_audit::verify_offline(asked).await.context("verify the archive")?)
+        self.show_archive(&dnc_audit::verify_offline(asked).await.context("failed to verify the archive")?)
     }
 
     fn proof(&self, file: &str, key: &PublicKey) -> Result<ExitCode> {
         if !self.since.is_empty() || self.open_with.is_some() || self.keys_place.is_some() {
-            bail!("--since, --open-with and --keys-place are for an archive, and this is a file");
+            bail!("--since, --open-with and --keys-place apply only to an archive, not to a proof file");
         }
         let proof = Proof::decode(file);
         let proven = match proof.as_ref().map_err(|why| *why).and_then(|proof| proof.verify(key)) {
@@ -112,7 +116,7 @@ impl Verify {
         let mut witnessed = Vec::new();
         for witness in &self.witness {
             let Some(time) = proven.checkpoint.witnessed_by(witness) else {
-                return self.broken(&format!("the witness {} has not signed it", witness.name()));
+                return self.broken(&format!("witness {} has not signed it", witness.name()));
             };
             let time = i64::try_from(time).ok().and_then(|time| Timestamp::from_second(time).ok());
             witnessed.push(format!("{} at {}", witness.name(), time.unwrap_or_default()));
@@ -123,7 +127,7 @@ impl Verify {
     fn broken(&self, why: &str) -> Result<ExitCode> {
         match self.caller.output {
             Output::Json | Output::Jsonl => output::json(&json!({ "holds": false, "why": why })),
-            Output::Text => output::line(format_args!("the proof does NOT hold: {why}")),
+            Output::Text => output::line(format_args!("the proof is NOT valid: {why}")),
         }?;
         Ok(ExitCode::from(BROKEN))
     }
@@ -157,10 +161,10 @@ impl Verify {
             ("campaign", record.campaign.clone()),
             ("key", record.key.clone()),
             ("router", record.router.clone()),
-            ("in the log since", logged_at.to_string()),
+            ("logged at", logged_at.to_string()),
             ("witnessed by", witnessed.join(", ")),
         ]);
-        output::line("the proof holds")?;
+        output::line("the proof is valid")?;
         output::fields(
             lines.into_iter().filter(|(_, value)| !value.is_empty()).map(|(name, value)| (name, plain(&value))),
         )
@@ -172,7 +176,7 @@ impl Verify {
             return output::json(found).map(|()| code);
         }
         output::line(if found.intact { "the archive is intact" } else { "the archive is NOT intact" })?;
-        let how = if found.opened { "opened" } else { "as they are stored" };
+        let how = if found.opened { "decrypted" } else { "not decrypted" };
         let counts = [
             ("entries", thousands(found.entries)),
             (

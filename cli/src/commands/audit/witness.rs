@@ -28,16 +28,17 @@ const MAX_REQUEST: usize = 64 << 10;
 
 #[derive(clap::Args)]
 pub struct Witness {
-    /// The public key of the log, or a file with it.
+    /// The log's public key, or a file that contains it.
     #[arg(long, value_name = "KEY", value_parser = |text: &str| public_key(text, Role::Log))]
+    #[arg(visible_alias = "public-key")]
     log: PublicKey,
     /// The witness's name, such as auditor.example/dnc.
     #[arg(long)]
     name: String,
-    /// Folder for its key, and for the newest checkpoint that it has signed.
+    /// Directory for the witness's key and the newest checkpoint that it has signed.
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
-    /// Address to listen on. What is said there is signed, and holds no secret.
+    /// Address to listen on, for plain HTTP. The messages are signed and contain no secrets.
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:7490")]
     listen: String,
 }
@@ -56,13 +57,13 @@ impl Witness {
     pub async fn run(self) -> Result<()> {
         let _folder = Folder::hold(&self.data_dir)?;
         let secret = std::fs::read_to_string(secret_key::file(&self.data_dir, "witness.key")?)
-            .context("read the witness's key")?;
+            .context("failed to read the witness's key")?;
         let key = SigningKey::new(&self.name, Role::Witness, &merkle::sha256(secret.trim().as_bytes()))?;
         let signed = Mutex::new(signed(&self.data_dir.join(CHECKPOINT), &self.log)?);
         let bound = listen::bind(Setting("listen"), &self.listen)?;
         let stop = shutdown::on_signals()?;
         output::line(format_args!(
-            "ready: give routers this as one of audit.witnesses\n{} http://{}",
+            "ready: add this line to audit.witnesses on the routers\n{} http://{}",
             key.public(),
             bound.address
         ))?;
@@ -77,7 +78,7 @@ impl Witness {
         let paths =
             Router::new().route(&format!("/{}", witness::PATH), post(add)).layer(DefaultBodyLimit::max(MAX_REQUEST));
         let served = axum::serve(tokio::net::TcpListener::from_std(bound.listener)?, paths).into_future();
-        stop.run_until_cancelled(served).await.unwrap_or(Ok(())).context("serve HTTP")
+        stop.run_until_cancelled(served).await.unwrap_or(Ok(())).context("failed to serve HTTP")
     }
 }
 
@@ -88,14 +89,14 @@ fn signed(file: &Path, log: &PublicKey) -> Result<Tree> {
         Err(why) => Err(anyhow!(why)),
         Ok(note) => Checkpoint::open(&note, log).map(|checkpoint| checkpoint.tree()).map_err(Into::into),
     };
-    tree.with_context(|| format!("read {}", file.display()))
+    tree.with_context(|| format!("failed to read {}", file.display()))
 }
 
 // === impl Signing ===
 
 impl Signing {
     fn add(&self, request: &str) -> Result<Response> {
-        let mut signed = self.signed.lock().map_err(|_| anyhow!("an earlier request has panicked"))?;
+        let mut signed = self.signed.lock().map_err(|_| anyhow!("an earlier request panicked; restart the witness"))?;
         let mut checkpoint = match witness::judge(request, &self.log, &signed) {
             Ok(checkpoint) => checkpoint,
             Err(Refusal::OtherSize(size)) => {
@@ -104,7 +105,7 @@ impl Signing {
             }
             Err(why) => {
                 if why == Refusal::Inconsistent {
-                    output::note(format_args!("refused: {why}"));
+                    output::note(format_args!("rejected a checkpoint: {why}"));
                 }
                 return Ok((StatusCode::from_u16(why.status())?, format!("{why}\n")).into_response());
             }

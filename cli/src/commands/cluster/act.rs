@@ -22,7 +22,7 @@ const CANCELLED: u8 = 1;
 pub async fn apply(start: Start) -> Result<ExitCode> {
     let client = client(&start.caller)?;
     let request = ApplyPlanRequest { throttle: start.throttle, request_id: start.request_id.clone() };
-    let started = client.apply_plan(request).await.map_err(explain).context("apply a plan")?;
+    let started = client.apply_plan(request).await.map_err(explain).context("failed to start the rebalance")?;
     finish(&client, started, &start).await
 }
 
@@ -30,7 +30,7 @@ pub async fn apply(start: Start) -> Result<ExitCode> {
 pub async fn drain(named: &str, start: Start) -> Result<ExitCode> {
     let client = client(&start.caller)?;
     let Some(node) = find(&client, named).await? else {
-        bail!("there is no node {named}");
+        bail!("there is no node {named}; see `dnc cluster nodes`");
     };
     let node = node.node;
     let started = begin_drain(&client, node, &start).await?;
@@ -39,7 +39,10 @@ pub async fn drain(named: &str, start: Start) -> Result<ExitCode> {
 
 /// Lets nodes go, until one cannot go yet.
 pub async fn decommission(named: &[String], start: Start) -> Result<ExitCode> {
-    ensure!(named.len() == 1 || start.request_id.is_empty(), "a request id names one request: give one node with it");
+    ensure!(
+        named.len() == 1 || start.request_id.is_empty(),
+        "--request-id identifies a single request, so it can be used with only one node"
+    );
     let client = client(&start.caller)?;
     for named in named {
         let code = let_go(&client, named, &start).await?;
@@ -54,8 +57,8 @@ pub async fn decommission(named: &[String], start: Start) -> Result<ExitCode> {
 async fn let_go(client: &Client, named: &str, start: &Start) -> Result<ExitCode> {
     let Some(now) = find(client, named).await? else {
         // Ids are never given again; at an address nobody may be left, which is what was wanted.
-        ensure!(named.parse::<u64>().is_err(), "there is no node {named}");
-        output::note(format_args!("no node is at {named}: there is nothing to let go"));
+        ensure!(named.parse::<u64>().is_err(), "there is no node {named}; see `dnc cluster nodes`");
+        output::note(format_args!("no node is at {named}: nothing to decommission"));
         return Ok(ExitCode::SUCCESS);
     };
     let node = now.node;
@@ -64,14 +67,17 @@ async fn let_go(client: &Client, named: &str, start: &Start) -> Result<ExitCode>
         _ if now.idle && now.duty != "serving" => None,
         // Whatever is under way is what empties it.
         ("draining" | "lost", Some(plan)) => Some(plan),
-        ("lost", None) => bail!("node {node} was given up for lost and holds replicas: dnc cluster apply moves them"),
+        ("lost", None) => bail!(
+            "node {node} is marked as lost but still has replicas; run `dnc cluster apply` to rebuild \
+             them elsewhere"
+        ),
         _ => begin_drain(client, node, start).await?.plan,
     };
     if let Some(plan) = plan {
         if !start.waiting.wait {
             tell(&plan, start.caller.output)?;
             if start.caller.output == Output::Text {
-                output::line(format_args!("when it is done: dnc cluster decommission {node}"))?;
+                output::line(format_args!("when the moves finish, run: dnc cluster decommission {node}"))?;
             }
             return Ok(ExitCode::SUCCESS);
         }
@@ -87,18 +93,18 @@ async fn let_go(client: &Client, named: &str, start: &Start) -> Result<ExitCode>
 
 /// The node of this id, or at this address.
 async fn find(client: &Client, named: &str) -> Result<Option<ClusterNode>> {
-    let nodes = client.list_nodes().await.map_err(explain).context("list the nodes")?.nodes;
+    let nodes = client.list_nodes().await.map_err(explain).context("failed to list the nodes")?.nodes;
     Ok(nodes.into_iter().find(|node| is_named(node, named)))
 }
 
 /// Has a node serve again.
 pub async fn recommission(node: u64, caller: &Caller) -> Result<()> {
     let client = client(caller)?;
-    let node = client.recommission_node(node).await.map_err(explain).context("have the node serve again")?;
+    let node = client.recommission_node(node).await.map_err(explain).context("failed to recommission the node")?;
     match caller.output {
         Output::Json | Output::Jsonl => output::json(&node),
         Output::Text => output::line(format_args!(
-            "node {} serves; it holds {} replicas, and takes more by the next plan",
+            "node {} is back in service with {} replicas; it receives more at the next rebalance",
             node.node, node.replicas
         )),
     }
@@ -113,7 +119,7 @@ pub async fn replace(old: u64, new: Option<u64>, start: Start) -> Result<ExitCod
         throttle: start.throttle,
         request_id: start.request_id.clone(),
     };
-    let started = client.replace_node(request).await.map_err(explain).context("replace the node")?;
+    let started = client.replace_node(request).await.map_err(explain).context("failed to replace the node")?;
     let done = match &started.plan {
         None => true,
         Some(_) if !start.waiting.wait => false,
@@ -124,18 +130,20 @@ pub async fn replace(old: u64, new: Option<u64>, start: Start) -> Result<ExitCod
         return Ok(ExitCode::SUCCESS);
     }
     if start.caller.output == Output::Text && !start.waiting.wait {
-        output::line(format_args!("when it is done: dnc cluster decommission {old}"))?;
+        output::line(format_args!("when the moves finish, run: dnc cluster decommission {old}"))?;
     }
     finish(&client, started, &start).await
 }
 
 /// Has a meta voter begin anew that has lost its data folder.
 pub async fn replace_voter(voter: u64, caller: &Caller) -> Result<()> {
-    let replaced = client(caller)?.replace_voter(voter).await.map_err(explain).context("replace the meta voter")?;
+    let replaced =
+        client(caller)?.replace_voter(voter).await.map_err(explain).context("failed to replace the meta voter")?;
     match caller.output {
         Output::Json | Output::Jsonl => output::json(&replaced),
         Output::Text => output::line(format_args!(
-            "meta voter {voter} begins anew; it votes by itself once it has what the others have decided: dnc cluster status"
+            "meta voter {voter} is being replaced; it starts voting once it has caught up (see `dnc \
+             cluster status`)"
         )),
     }
 }
@@ -145,11 +153,12 @@ pub async fn add_voters(voters: &[u64], caller: &Caller) -> Result<()> {
     let client = client(caller)?;
     let mut note = String::new();
     for voter in voters {
-        let added = client.add_voter(*voter).await.map_err(explain).context("add the meta voter")?;
+        let added = client.add_voter(*voter).await.map_err(explain).context("failed to add the meta voter")?;
         match caller.output {
             Output::Json | Output::Jsonl => output::json(&added)?,
             Output::Text => output::line(format_args!(
-                "meta voter {voter} is one of {} now; it votes by itself once it has what the others have decided: dnc cluster status",
+                "meta voter {voter} is one of {} now; it starts voting once it has caught up (see `dnc \
+                 cluster status`)",
                 added.voters
             ))?,
         }
@@ -164,11 +173,11 @@ pub async fn remove_voters(voters: &[u64], caller: &Caller) -> Result<()> {
     let client = client(caller)?;
     let mut note = String::new();
     for voter in voters {
-        let removed = client.remove_voter(*voter).await.map_err(explain).context("remove the meta voter")?;
+        let removed = client.remove_voter(*voter).await.map_err(explain).context("failed to remove the meta voter")?;
         match caller.output {
             Output::Json | Output::Jsonl => output::json(&removed)?,
             Output::Text => output::line(format_args!(
-                "meta voter {voter} takes no part now, and {} do; take it off the voters' lists (--voters)",
+                "meta voter {voter} is removed (voters remaining: {}); remove it from --voters on the other voters",
                 removed.voters
             ))?,
         }
@@ -188,7 +197,7 @@ fn tell_note(note: &str) {
 /// Begins no more moves of a plan.
 pub async fn cancel(plan: Option<&str>, waiting: &Waiting, caller: &Caller) -> Result<()> {
     let client = client(caller)?;
-    let mut now = client.cancel_plan(plan.unwrap_or("")).await.map_err(explain).context("cancel the plan")?;
+    let mut now = client.cancel_plan(plan.unwrap_or("")).await.map_err(explain).context("failed to cancel the plan")?;
     if waiting.wait && now.ended_at.is_none() {
         now = until_ended(&client, &now, waiting).await?;
     }
@@ -197,7 +206,7 @@ pub async fn cancel(plan: Option<&str>, waiting: &Waiting, caller: &Caller) -> R
 
 /// The plan that is carried out.
 pub async fn running(client: &Client) -> Result<Option<PlanProgress>> {
-    let history = client.plan_history().await.map_err(explain).context("look for a plan")?;
+    let history = client.plan_history().await.map_err(explain).context("failed to get the running plan")?;
     Ok(history.plans.into_iter().find(|plan| plan.ended_at.is_none()))
 }
 
@@ -208,7 +217,7 @@ pub fn exit_of(plan: &PlanProgress) -> ExitCode {
 
 async fn begin_drain(client: &Client, node: u64, start: &Start) -> Result<PlanStarted> {
     let request = DrainNodeRequest { node, throttle: start.throttle, request_id: start.request_id.clone() };
-    client.drain_node(request).await.map_err(explain).context("drain the node")
+    client.drain_node(request).await.map_err(explain).context("failed to drain the node")
 }
 
 /// Waits for a plan if that is wanted, and tells of it.
@@ -219,16 +228,16 @@ async fn finish(client: &Client, mut started: PlanStarted, start: &Start) -> Res
     match (start.caller.output, &started.plan) {
         (Output::Json | Output::Jsonl, _) => output::json(&started)?,
         (Output::Text, Some(plan)) => tell(plan, Output::Text)?,
-        (Output::Text, None) => output::line("nothing has to move")?,
+        (Output::Text, None) => output::line("no replicas need to move")?,
     }
     Ok(started.plan.as_ref().map_or(ExitCode::SUCCESS, exit_of))
 }
 
 async fn retire(client: &Client, node: u64, how: Output) -> Result<()> {
-    let retired: NodeRetired = client.retire_node(node).await.map_err(explain).context("retire the node")?;
+    let retired: NodeRetired = client.retire_node(node).await.map_err(explain).context("failed to retire the node")?;
     match how {
         Output::Json | Output::Jsonl => output::json(&retired),
-        Output::Text => output::line(format_args!("node {node} is retired; its id is never given again")),
+        Output::Text => output::line(format_args!("node {node} is retired; its ID will not be reused")),
     }
 }
 
@@ -242,10 +251,10 @@ fn tell(plan: &PlanProgress, how: Output) -> Result<()> {
 /// A plan in one line.
 pub fn in_words(plan: &PlanProgress) -> String {
     let PlanProgress { why, plan_id, moves, done, dropped, throttle, .. } = plan;
-    let pace = if *throttle > 0 { format!(", {} a second each", text::size(*throttle)) } else { String::new() };
+    let pace = if *throttle > 0 { format!(", {}/s per sender", text::size(*throttle)) } else { String::new() };
     match (plan.ended_at.is_some(), *dropped) {
         (true, 0) => format!("{why}: done, {done} moves (plan {plan_id})"),
-        (true, _) => format!("{why}: cancelled, {done} of {moves} moves were made (plan {plan_id})"),
+        (true, _) => format!("{why}: canceled after {done} of {moves} moves (plan {plan_id})"),
         (false, _) => format!("{why}: {done} of {moves} moves done{pace}; {} (plan {plan_id})", how_far(plan)),
     }
 }
@@ -265,11 +274,11 @@ mod tests {
             seconds_left: Some(9),
             ..PlanProgress::default()
         };
-        let told = "drain node 3: 1 of 4 moves done, 1.00 KiB a second each; 0 B, about 9 s left (plan 7)";
+        let told = "drain node 3: 1 of 4 moves done, 1.00 KiB/s per sender; 0 B, about 9 s left (plan 7)";
         assert_eq!(in_words(&plan), told);
         let ended = PlanProgress { done: 4, ended_at: Some("then".into()), ..plan };
         assert_eq!(in_words(&ended), "drain node 3: done, 4 moves (plan 7)");
         let cancelled = PlanProgress { done: 3, dropped: 1, ..ended };
-        assert_eq!(in_words(&cancelled), "drain node 3: cancelled, 3 of 4 moves were made (plan 7)");
+        assert_eq!(in_words(&cancelled), "drain node 3: canceled after 3 of 4 moves (plan 7)");
     }
 }

@@ -30,7 +30,7 @@ const MAX_GROUPS: usize = 8;
 
 #[derive(clap::Args)]
 pub struct Debug {
-    /// The file, JSON. It must not be there yet.
+    /// Output file (JSON). It must not exist yet.
     file: PathBuf,
     #[command(flatten)]
     caller: Caller,
@@ -41,11 +41,11 @@ pub async fn run(asked: Debug) -> Result<()> {
     let shown = asked.file.display();
     let caller = client(&asked.caller)?;
     let file = output::open(&asked.file, File::options().write(true).create_new(true).mode(0o600));
-    let mut file = file.with_context(|| format!("make {shown}"))?;
+    let mut file = file.with_context(|| format!("failed to create {shown}"))?;
     let mut found = gathered(&caller).await;
     hide(&mut found);
-    file.write_all(&serde_json::to_vec_pretty(&found)?).with_context(|| format!("write {shown}"))?;
-    output::line(format_args!("{shown}: no phone number is in it; read it before you give it away"))
+    file.write_all(&serde_json::to_vec_pretty(&found)?).with_context(|| format!("failed to write {shown}"))?;
+    output::line(format_args!("wrote {shown}, without phone numbers; review it before you share it"))
 }
 
 /// All that can be asked; of what is not answered, why.

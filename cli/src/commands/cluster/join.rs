@@ -22,10 +22,10 @@ const COMMAND: &str =
 /// Arguments of `dnc cluster join`.
 #[derive(clap::Args)]
 pub struct Join {
-    /// The node to wait for: its id, or the address at which routers reach it (host:port).
+    /// Node to wait for: its ID, or the address that routers use to reach it (host:port).
     node: Option<String>,
-    /// The longest to wait, seconds.
-    #[arg(long, value_name = "S", default_value_t = 300)]
+    /// Maximum time to wait, in seconds.
+    #[arg(long, visible_alias = "timeout", value_name = "SECONDS", default_value_t = 300)]
     limit: u64,
     #[command(flatten)]
     caller: Caller,
@@ -37,7 +37,7 @@ pub async fn run(asked: Join) -> Result<()> {
         return how(asked.caller.output);
     };
     if asked.caller.output == Output::Text {
-        output::note(format_args!("waits for {wanted}; where it is to run: {COMMAND}"));
+        output::note(format_args!("waiting for {wanted} to join; on its machine, run: {COMMAND}"));
     }
     let client = client(&asked.caller)?;
     let deadline = Instant::now() + text::limit(asked.limit);
@@ -51,8 +51,8 @@ pub async fn run(asked: Join) -> Result<()> {
         ensure!(
             Instant::now() < deadline,
             match &found {
-                Some(node) => format!("node {} has joined, but does not answer", node.node),
-                None => format!("{wanted} has not joined; its log says whether it reaches the meta voters"),
+                Some(node) => format!("node {} has joined, but is not responding", node.node),
+                None => format!("{wanted} has not joined; check its log to see whether it can reach the meta voters"),
             }
         );
         sleep(PAUSE).await;
@@ -63,12 +63,15 @@ fn how(how: Output) -> Result<()> {
     if how != Output::Text {
         return output::json(&json!({ "command": COMMAND }));
     }
-    output::line("A node joins by being started with a data folder of its own:\n")?;
+    output::line("To add a node, start it with its own data directory:\n")?;
     output::line(format_args!("  {COMMAND}\n"))?;
-    output::line("META: the service addresses of the meta voters, as the other nodes have them (--meta).")?;
-    output::line("ZONE: where it fails together with others; replicas of a shard are spread over zones.")?;
-    output::line("It gets an id, and holds nothing until replicas are moved to it: dnc cluster plan, then apply.")?;
-    output::line("To wait for it: dnc cluster join HOST:7420")
+    output::line("META: the service addresses of the meta voters, the same as --meta on the other nodes.")?;
+    output::line("ZONE: the node's failure zone. The replicas of a shard are spread across zones.")?;
+    output::line(
+        "The node gets an ID, but has no data until you rebalance: dnc cluster plan, then dnc cluster \
+         apply.",
+    )?;
+    output::line("To wait for it to join: dnc cluster join HOST:7420")
 }
 
 fn joined(node: &ClusterNode, how: Output) -> Result<()> {
@@ -79,7 +82,7 @@ fn joined(node: &ClusterNode, how: Output) -> Result<()> {
             node.node,
             node.address,
             node.replicas,
-            if node.idle { "; give it its share: dnc cluster plan, then apply" } else { "" }
+            if node.idle { "; to rebalance, run `dnc cluster plan`, then `dnc cluster apply`" } else { "" }
         )),
     }
 }

@@ -30,116 +30,127 @@ pub struct ClusterArgs {
 
 #[derive(Subcommand)]
 enum Act {
-    /// Show on one screen whether the cluster is healthy, why not, and what to do about it.
+    /// Show cluster health, any problems, and how to fix them.
     ///
-    /// Exit code 0: healthy. 1: not healthy. 2: not known.
+    /// Exit code 0: healthy. 1: unhealthy. 2: the status could not be retrieved.
     Status {
         #[command(flatten)]
         caller: Caller,
     },
-    /// Show the nodes.
+    /// List the nodes.
     Nodes {
         #[command(flatten)]
         caller: Caller,
     },
-    /// Show the shards and their replicas.
+    /// List the shards and their replicas.
     Shards {
         #[command(flatten)]
         caller: Caller,
     },
-    /// Say how a node joins, and wait until a named one has joined.
+    /// Show how to add a node, or wait for a given node to join.
     Join(join::Join),
-    /// Have a node give its leaderships and replicas away, and take none. Refused at once if they have nowhere to go.
+    /// Move all replicas and leaderships off a node, and assign it no new ones. Fails immediately if the replicas have
+    /// nowhere to go.
     Drain {
-        /// The node: its id, or the address at which routers reach it (host:port).
+        /// Node ID, or the address that routers use to reach the node (host:port).
         node: String,
         #[command(flatten)]
         start: Start,
     },
-    /// Let nodes go for good, one after the other: drain them if they hold anything, then retire them. Their ids are never given again.
+    /// Permanently remove nodes, one at a time: drain each if needed, then retire it. Node IDs are never reused.
     ///
-    /// Without --wait, and with replicas to move first, this begins; run again when they are moved, it ends.
+    /// If replicas must move and --wait is not given, this only starts the drain. Run the command again after the drain
+    /// to retire the node.
     Decommission {
-        /// The nodes: their ids, or the addresses at which routers reach them (host:port).
+        /// Node IDs, or the addresses that routers use to reach the nodes (host:port).
         #[arg(required = true)]
         nodes: Vec<String>,
         #[command(flatten)]
         start: Start,
     },
-    /// Have a drained node serve again. It gets replicas by the next plan.
+    /// Return a drained node to service. It receives replicas at the next rebalance.
     Recommission {
-        /// The node.
+        /// Node ID.
         node: u64,
         #[command(flatten)]
         caller: Caller,
     },
-    /// Have the replicas of a node whose data is lost made anew on another one; with --wait, retire it then.
+    /// Rebuild a lost node's replicas on another node. With --wait, also retire the lost node when the rebuild
+    /// finishes.
     Replace {
-        /// The node whose data is lost.
+        /// ID of the node that lost its data.
         old: u64,
-        /// The node that takes its replicas; whichever fits if it is not given.
+        /// ID of the node that receives the replicas (default: any suitable node).
         new: Option<u64>,
         #[command(flatten)]
         start: Start,
     },
-    /// Have a meta voter whose data is lost or damaged begin anew. Start it with an empty data folder first.
+    /// Replace a meta voter whose data is lost or corrupt. Start it with an empty data directory first.
     ReplaceVoter {
-        /// The voter, by its id.
+        /// Voter ID.
         voter: u64,
         #[command(flatten)]
         caller: Caller,
     },
-    /// Have meta voters take part that do not yet. Start each with an empty data folder and a list of all voters, and restart the others,
-    /// one after the other, with the same list first.
-    AddVoter {
-        /// The voters, by their ids.
-        #[arg(required = true, value_name = "VOTER")]
-        voters: Vec<u64>,
-        #[command(flatten)]
-        caller: Caller,
-    },
-    /// Have the meta voters go on without some of them, which end by themselves. Refused where the others would have no majority.
-    RemoveVoter {
-        /// The voters, by their ids.
-        #[arg(required = true, value_name = "VOTER")]
-        voters: Vec<u64>,
-        #[command(flatten)]
-        caller: Caller,
-    },
-    /// Say what is left of shards that lost their majority for good; with --unsafe, have them go on from that.
+    /// Add meta voters.
     ///
-    /// What was acknowledged, and only the replicas that are gone had, is lost then: it says so, and asks for it by name.
+    /// First start each new voter with an empty data directory and a --voters list of all voters. Then restart the
+    /// existing voters with the same list, one at a time.
+    AddVoter {
+        /// Voter IDs.
+        #[arg(required = true, value_name = "VOTER")]
+        voters: Vec<u64>,
+        #[command(flatten)]
+        caller: Caller,
+    },
+    /// Remove meta voters, which then exit automatically. Fails if the remaining voters would have no quorum.
+    RemoveVoter {
+        /// Voter IDs.
+        #[arg(required = true, value_name = "VOTER")]
+        voters: Vec<u64>,
+        #[command(flatten)]
+        caller: Caller,
+    },
+    /// Preview the recovery of shards that permanently lost their quorum. With --unsafe, resume them from the surviving
+    /// replicas.
+    ///
+    /// Recovery loses any acknowledged writes that only the lost replicas had. You must confirm the affected shards and
+    /// nodes by name.
     Recover(recover::Recover),
-    /// Show the moves that the cluster needs: bytes, time, and what they do to nodes, zones and majorities. Changes nothing.
+    /// Preview a rebalance: the replica moves, their size and duration, and their effect on nodes, zones and quorums.
+    /// Changes nothing.
     Plan(Plan),
-    /// Have the moves made that the cluster needs.
+    /// Rebalance the cluster: start the replica moves that `dnc cluster plan` shows.
+    #[command(visible_alias = "rebalance")]
     Apply {
         #[command(flatten)]
         start: Start,
     },
-    /// Begin no more moves of the plan that is carried out; those under way are finished or taken back.
+    /// Cancel the running plan. Moves in progress are finished or rolled back, and no new ones start.
     Cancel {
-        /// Its id; whichever is carried out if it is not given.
+        /// Plan ID (default: the running plan).
         plan: Option<String>,
         #[command(flatten)]
         waiting: Waiting,
         #[command(flatten)]
         caller: Caller,
     },
-    /// Show the plan that is carried out, those that have ended, and shards that were recovered without a majority.
+    /// Show the running plan, past plans, and recoveries of shards that lost their quorum.
     History {
         #[command(flatten)]
         waiting: Waiting,
         #[command(flatten)]
         caller: Caller,
     },
-    /// Show which release each voter, node and router runs, and what is left to do of an upgrade.
+    /// Show which release each voter, node and router runs, and the remaining upgrade steps.
     Upgrade(upgrade::Upgrade),
-    /// Gather what a maintainer needs to help you, in one file without phone numbers.
+    /// Write a support bundle: one file of diagnostics, without phone numbers.
+    #[command(visible_alias = "support-bundle")]
     Debug(debug::Debug),
-    /// Say what a shard, a node, or the shard of a number is doing, and what to do about it.
+    /// Explain the state of a shard, a node or a phone number's shard, and suggest what to do.
+    #[command(visible_alias = "explain")]
     Why {
-        /// A phone number; or `shard 5`; or `node 3`.
+        /// A phone number, a shard (`shard 5`) or a node (`node 3`).
         #[arg(num_args = 1..=2, required = true, value_name = "NUMBER|shard N|node N")]
         what: Vec<String>,
         #[command(flatten)]
@@ -150,10 +161,11 @@ enum Act {
 /// How a plan is carried out.
 #[derive(clap::Args)]
 struct Start {
-    /// What each sender may use a second: 20MB, 512KiB (the least), or a number of bytes. As much as it can unless given.
+    /// Transfer limit for each sending node, in bytes per second, such as 20MB. The minimum is 512KiB (default:
+    /// unlimited).
     #[arg(long, value_name = "BYTES", value_parser = text::rate, default_value = "0", hide_default_value = true)]
     throttle: u64,
-    /// A UUID by which a repeated request is recognised; made unless given.
+    /// Idempotency key (a UUID) that makes a retry safe (default: generated).
     #[arg(long, value_name = "UUID", default_value = "")]
     request_id: String,
     #[command(flatten)]
@@ -164,16 +176,17 @@ struct Start {
 
 #[derive(clap::Args)]
 struct Plan {
-    /// As if this node were to be drained. Repeatable.
+    /// Preview draining this node. Can be repeated.
     #[arg(long, value_name = "NODE", conflicts_with = "replace")]
     drain: Vec<u64>,
-    /// As if this node's data were lost.
+    /// Preview replacing this node, as if it had lost its data.
     #[arg(long, value_name = "NODE")]
     replace: Option<u64>,
-    /// With --replace: the node that takes its replicas.
+    /// With --replace: the node that receives the replicas.
     #[arg(long, value_name = "NODE", requires = "replace")]
     with: Option<u64>,
-    /// What each sender may use a second: 20MB, 512KiB (the least), or a number of bytes.
+    /// Estimate the duration with this transfer limit for each sending node, in bytes per second, such as 20MB. The
+    /// minimum is 512KiB.
     #[arg(long, value_name = "BYTES", value_parser = text::rate, default_value = "0", hide_default_value = true)]
     throttle: u64,
     #[command(flatten)]

@@ -17,20 +17,25 @@ const SHARDS_MAX: u32 = 4_096;
 /// Arguments of `dnc cluster recover`.
 #[derive(clap::Args)]
 pub struct Recover {
-    /// Have it done. What was acknowledged, and only replicas that are gone had, is lost.
+    /// Run the recovery. Acknowledged writes that only the lost replicas had are lost.
     #[arg(long = "unsafe", conflicts_with = "dry_run")]
     break_promises: bool,
-    /// Only say what is left and what would be lost, as without --unsafe.
+    /// Only show the surviving replicas and what would be lost. This is the default without --unsafe.
     #[arg(long)]
     dry_run: bool,
-    /// What is given up, by name, as it is said before: shard-3,shard-7..9,node-2,node-5. Asked for on a terminal unless
-    /// given.
+    /// Affected shards and nodes, as the preview names them, such as shard-3,shard-7..9,node-2,node-5. Without this
+    /// flag, a terminal prompts for them.
     #[arg(long, value_name = "NAMES", requires = "break_promises")]
     confirm: Option<String>,
-    /// Why: it is kept in the cluster's history for ever.
-    #[arg(long, value_name = "TEXT", default_value = "the majority of replicas was lost for good")]
+    /// Reason for the recovery. It is stored permanently in the cluster's history.
+    #[arg(
+        long,
+        visible_alias = "reason",
+        value_name = "TEXT",
+        default_value = "the majority of replicas was lost for good"
+    )]
     why: String,
-    /// A UUID by which a repeated request is recognised; made unless given.
+    /// Idempotency key (a UUID) that makes a retry safe (default: generated).
     #[arg(long, value_name = "UUID", default_value = "")]
     request_id: String,
     #[command(flatten)]
@@ -47,7 +52,7 @@ struct GivenUp {
 /// Says what is left, and has it done if that is wanted and confirmed.
 pub async fn run(asked: Recover) -> Result<()> {
     let client = client(&asked.caller)?;
-    let preview = client.preview_recovery().await.map_err(explain).context("look at what is left")?;
+    let preview = client.preview_recovery().await.map_err(explain).context("failed to preview the recovery")?;
     let told = asked.caller.output;
     if !asked.break_promises {
         return match told {
@@ -58,7 +63,8 @@ pub async fn run(asked: Recover) -> Result<()> {
                     return Ok(());
                 }
                 output::line(format_args!(
-                    "\nnothing was changed; to give this up: dnc cluster recover --unsafe --confirm {}",
+                    "\nnothing was changed; to accept the loss and recover, run: dnc cluster recover --unsafe \
+                     --confirm {}",
                     preview.confirm
                 ))
             }
@@ -68,18 +74,18 @@ pub async fn run(asked: Recover) -> Result<()> {
         Some(names) => names,
         None => ask(&preview)?,
     };
-    let GivenUp { shards, nodes } = parse(&confirm).context("the names of what is given up")?;
+    let GivenUp { shards, nodes } = parse(&confirm).context("invalid --confirm")?;
     let (shards, gone) = (shards.into_iter().collect(), nodes.into_iter().collect());
     // Repeated with the id of one that was done, it is told again: so it is asked even if nothing is left to do.
     let request = RecoverShardsRequest { shards, gone, why: asked.why, request_id: asked.request_id };
-    let done = client.recover_shards(request).await.map_err(explain).context("recover the shards")?;
+    let done = client.recover_shards(request).await.map_err(explain).context("failed to recover the shards")?;
     match told {
         Output::Json | Output::Jsonl => output::json(&done),
         Output::Text => {
             output::line(in_words(&done))?;
             output::line(
-                "the replicas that are left go on now, and the others are made anew on the nodes that answer: dnc cluster \
-                 status; import the opt-outs again from the dialers' own records",
+                "the shards resume from the surviving replicas, and the other replicas are rebuilt on \
+                 available nodes (see `dnc cluster status`); re-import opt-outs from your dialers' records",
             )
         }
     }
@@ -92,14 +98,14 @@ fn ask(preview: &RecoveryPreview) -> Result<String> {
         bail!("nothing can be recovered now");
     }
     if !std::io::stdin().is_terminal() {
-        bail!("what is given up has to be confirmed by name: --confirm {}", preview.confirm);
+        bail!("confirm the affected shards and nodes by name: --confirm {}", preview.confirm);
     }
     show(preview)?;
-    output::line(format_args!("\nto give this up, type its name ({}):", preview.confirm))?;
+    output::line(format_args!("\nto accept the loss and recover, type these names ({}):", preview.confirm))?;
     let mut answer = String::new();
-    std::io::stdin().lock().read_line(&mut answer).context("read the answer")?;
+    std::io::stdin().lock().read_line(&mut answer).context("failed to read the confirmation")?;
     if parse(&answer).ok() != parse(&preview.confirm).ok() {
-        bail!("that is not its name; nothing was changed");
+        bail!("the names do not match; nothing was changed");
     }
     Ok(answer)
 }
@@ -107,8 +113,8 @@ fn ask(preview: &RecoveryPreview) -> Result<String> {
 fn show(preview: &RecoveryPreview) -> Result<()> {
     if preview.shards.is_empty() && preview.refused.is_empty() {
         return output::line(
-            "every shard has a majority of replicas that answer: nothing is to be recovered; a node whose data is lost is \
-             replaced: dnc cluster replace",
+            "every shard has a quorum: nothing to recover; to replace a node that lost its data, run `dnc \
+             cluster replace`",
         );
     }
     let rows = preview.shards.iter().flat_map(|shard| {
@@ -132,11 +138,11 @@ fn show(preview: &RecoveryPreview) -> Result<()> {
     for node in &preview.gone {
         let others = match node.other_replicas {
             0 => String::new(),
-            some => format!("; {some} replicas of other shards are made anew elsewhere"),
+            some => format!("; its {some} replicas of other shards will be rebuilt elsewhere"),
         };
         let error = plain(&node.error);
         output::line(format_args!(
-            "gone for good then: node {} at {} ({error}){others}",
+            "to be abandoned permanently: node {} at {} ({error}){others}",
             node.node,
             plain(&node.address)
         ))?;
@@ -153,7 +159,7 @@ pub fn in_words(recovery: &Recovery) -> String {
     let shards: Vec<String> =
         recovery.shards.iter().map(|shard| format!("{} from node {}", shard.shard, shard.survivor)).collect();
     format!(
-        "recovered without a majority at {}: shards {}; given up for good: nodes {:?}; {} ({})",
+        "recovered without a quorum at {}: shards {}; permanently abandoned: nodes {:?}; {} ({})",
         recovery.at,
         shards.join(", "),
         recovery.gone,
@@ -166,7 +172,7 @@ pub fn in_words(recovery: &Recovery) -> String {
 fn parse(names: &str) -> Result<GivenUp> {
     let mut given = GivenUp::default();
     for name in names.split(',').map(str::trim).filter(|name| !name.is_empty()) {
-        let strange = || format!("{name} is not the name of a shard or a node");
+        let strange = || format!("{name} is not a shard or node name; use names such as shard-3, shard-7..9 or node-2");
         if let Some(node) = name.strip_prefix("node-") {
             given.nodes.insert(node.parse().with_context(strange)?);
             continue;

@@ -27,7 +27,7 @@ pub const SHARD_HEAD: &[&str] = &["SHARD", "REPLICAS", "MAY FAIL", "SIZE", "NUMB
 
 /// Everything on one screen.
 pub async fn status(caller: &Caller) -> Result<ExitCode> {
-    let status = client(caller)?.cluster_status().await.map_err(explain).context("ask for the status")?;
+    let status = client(caller)?.cluster_status().await.map_err(explain).context("failed to get the cluster status")?;
     match caller.output {
         Output::Json | Output::Jsonl => output::json(&status)?,
         Output::Text => screen(&status)?,
@@ -37,7 +37,7 @@ pub async fn status(caller: &Caller) -> Result<ExitCode> {
 
 /// All nodes.
 pub async fn nodes(caller: &Caller) -> Result<()> {
-    let answer = client(caller)?.list_nodes().await.map_err(explain).context("list the nodes")?;
+    let answer = client(caller)?.list_nodes().await.map_err(explain).context("failed to list the nodes")?;
     match caller.output {
         Output::Json | Output::Jsonl => output::list(caller.output, &answer, &answer.nodes),
         Output::Text => node_table(&answer.nodes),
@@ -46,7 +46,7 @@ pub async fn nodes(caller: &Caller) -> Result<()> {
 
 /// All shards.
 pub async fn shards(caller: &Caller) -> Result<()> {
-    let answer = client(caller)?.list_shards().await.map_err(explain).context("list the shards")?;
+    let answer = client(caller)?.list_shards().await.map_err(explain).context("failed to list the shards")?;
     match caller.output {
         Output::Json | Output::Jsonl => output::list(caller.output, &answer, &answer.shards),
         Output::Text => {
@@ -64,7 +64,8 @@ pub async fn plan(asked: Plan) -> Result<()> {
         lost: asked.replace.unwrap_or(0),
         replacement: asked.with.unwrap_or(0),
     };
-    let plan = client(&asked.caller)?.preview_plan(request).await.map_err(explain).context("plan")?;
+    let plan =
+        client(&asked.caller)?.preview_plan(request).await.map_err(explain).context("failed to preview the plan")?;
     match asked.caller.output {
         Output::Json | Output::Jsonl => output::json(&plan),
         Output::Text => preview(&plan),
@@ -80,7 +81,7 @@ pub async fn history(waiting: &Waiting, caller: &Caller) -> Result<ExitCode> {
     {
         exit = act::exit_of(&until_ended(&client, &plan, waiting).await?);
     }
-    let answer = client.plan_history().await.map_err(explain).context("show the plans")?;
+    let answer = client.plan_history().await.map_err(explain).context("failed to list the plans")?;
     match caller.output {
         Output::Json | Output::Jsonl => output::list(caller.output, &answer, &answer.plans)?,
         Output::Text => {
@@ -94,28 +95,29 @@ pub async fn history(waiting: &Waiting, caller: &Caller) -> Result<ExitCode> {
 
 /// What something is doing, and what to do about it.
 pub async fn why(what: &[String], caller: &Caller) -> Result<()> {
-    let told = client(caller)?.explain(named(what)?).await.map_err(explain).context("explain")?;
+    let told = client(caller)?.explain(named(what)?).await.map_err(explain).context("failed to get an explanation")?;
     if caller.output != Output::Text {
         return output::json(&told);
     }
     output::line(format_args!("{}: {}", told.subject, told.state))?;
     told.details.iter().try_for_each(|detail| output::line(format_args!("  {detail}")))?;
     if told.advice.is_empty() {
-        return output::line("nothing is to be done");
+        return output::line("no action needed");
     }
-    output::line("to do:")?;
+    output::line("what to do:")?;
     told.advice.iter().try_for_each(|advice| output::line(format_args!("  {advice}")))
 }
 
 /// What is asked about. A small number alone could be a shard or a node.
 fn named(what: &[String]) -> Result<What> {
     let words: Vec<&str> = what.iter().flat_map(|word| word.splitn(2, [':', '='])).collect();
-    let id =
-        |text: &str, kind: &str| -> Result<u64> { text.parse().with_context(|| format!("the number of a {kind}")) };
+    let id = |text: &str, kind: &str| -> Result<u64> { text.parse().with_context(|| format!("invalid {kind} ID")) };
     match words.as_slice() {
-        ["shard", text] => Ok(What::Shard(u32::try_from(id(text, "shard")?).context("the number of a shard")?)),
+        ["shard", text] => Ok(What::Shard(u32::try_from(id(text, "shard")?).context("invalid shard ID")?)),
         ["node", text] => Ok(What::Node(id(text, "node")?)),
-        [text] if text.len() < 7 => bail!("say what it is: `shard {text}`, `node {text}`, or a whole phone number"),
+        [text] if text.len() < 7 => {
+            bail!("ambiguous argument: use `shard {text}`, `node {text}`, or a complete phone number")
+        }
         // A number may have a space in it.
         [_] => Ok(What::PhoneNumber(what[0].clone())),
         _ => Ok(What::PhoneNumber(what.join(" "))),
@@ -126,9 +128,9 @@ fn named(what: &[String]) -> Result<What> {
 pub fn headline(status: &ClusterStatus) -> String {
     let state = if status.healthy { "healthy" } else { "NOT HEALTHY" };
     match status.failures_tolerated {
-        0 => format!("{state}; no node may fail now"),
-        1 => format!("{state}; any one node may fail now"),
-        some => format!("{state}; any {some} nodes may fail now"),
+        0 => format!("{state}; cannot survive a node failure"),
+        1 => format!("{state}; can survive 1 node failure"),
+        some => format!("{state}; can survive {some} node failures"),
     }
 }
 
@@ -142,7 +144,7 @@ pub fn counts(status: &ClusterStatus) -> [String; 2] {
     let ClusterStatus { shards, shards_led, shards_under_replicated, shards_without_majority, plan, .. } = status;
     let shards = format!(
         "{shards} shards: {shards_led} with a leader, {shards_under_replicated} under-replicated, \
-         {shards_without_majority} without a majority"
+         {shards_without_majority} without a quorum"
     );
     [shards, plan.as_ref().map_or_else(|| "no moves".into(), |plan| format!("moves: {}", act::in_words(plan)))]
 }
@@ -155,7 +157,7 @@ fn screen(status: &ClusterStatus) -> Result<()> {
     output::line("")?;
     upgrade::member_table(&status.members)?;
     match first_to_end(&status.members) {
-        Some((member, ends)) => output::line(format_args!("\ncertificates: the first ends {ends}, that of {member}")),
+        Some((member, ends)) => output::line(format_args!("\ncertificates: the first expires on {ends} ({member})")),
         None => Ok(()),
     }
 }
@@ -203,7 +205,7 @@ pub fn shard_row(shard: &ClusterShard) -> Vec<String> {
     vec![
         shard.shard.to_string(),
         replicas.join(" "),
-        shard.failures_tolerated.map_or_else(|| "no majority".into(), |count| count.to_string()),
+        shard.failures_tolerated.map_or_else(|| "no quorum".into(), |count| count.to_string()),
         text::size(shard.bytes),
         thousands(shard.numbers),
         thousands(shard.suppressions),
@@ -224,7 +226,7 @@ fn plan_row(plan: &PlanProgress) -> Vec<String> {
 
 fn preview(plan: &PlanPreview) -> Result<()> {
     if plan.moves.is_empty() {
-        return output::line("nothing has to move");
+        return output::line("no replicas need to move");
     }
     let row = |step: &ReplicaMove| {
         vec![step.shard.to_string(), step.from.to_string(), step.to.to_string(), text::size(step.bytes)]
@@ -238,20 +240,20 @@ fn preview(plan: &PlanPreview) -> Result<()> {
     let rows: Vec<_> = plan.nodes.iter().map(row).collect();
     output::table(&["NODE", "REPLICAS NOW", "REPLICAS THEN"], &rows)?;
     output::line(format_args!("\n{}", in_words(plan)))?;
-    output::line("nothing was changed; to have this done: apply, drain or replace, in the place of plan")
+    output::line("nothing was changed; to start these moves, run `dnc cluster apply`, `drain` or `replace`")
 }
 
 /// What a plan comes to.
 fn in_words(plan: &PlanPreview) -> String {
     let (now, then) = (plan.failures_tolerated_before, plan.failures_tolerated_after);
     format!(
-        "{} moves, {}; about {} at {} a second{}\nnodes that may fail: {now} now, {} meanwhile, {then} then\n\
-         zones of each shard, at least: {} now, {} then",
+        "{} moves, {}; about {} at {}/s{}\nnode failures tolerated: {now} now, {} during the moves, {then} afterward\n\
+         minimum zones per shard: {} now, {} afterward",
         plan.moves.len(),
         text::size(plan.bytes),
         text::time(plan.expected_seconds),
         text::size(plan.bytes_per_second),
-        if plan.rate_is_assumed { ", which is assumed" } else { "" },
+        if plan.rate_is_assumed { " (assumed rate)" } else { "" },
         now.min(then),
         plan.fewest_zones_before,
         plan.fewest_zones_after,
@@ -299,7 +301,7 @@ mod tests {
         let shard = ClusterShard { replicas, failures_tolerated: Some(0), ..ClusterShard::default() };
         assert_eq!(shard_row(&shard)[1..3], ["1* 2 3(away)", "0"]);
         let lost = ClusterShard { failures_tolerated: None, ..shard };
-        assert_eq!(shard_row(&lost)[2], "no majority");
+        assert_eq!(shard_row(&lost)[2], "no quorum");
     }
 
     #[test]
@@ -312,7 +314,7 @@ mod tests {
             ..PlanPreview::default()
         };
         let told = in_words(&plan);
-        assert!(told.contains("about 1 min 1 s at 1.00 KiB a second, which is assumed"), "{told}");
-        assert!(told.contains("0 now, 0 meanwhile, 1 then"), "{told}");
+        assert!(told.contains("about 1 min 1 s at 1.00 KiB/s (assumed rate)"), "{told}");
+        assert!(told.contains("0 now, 0 during the moves, 1 afterward"), "{told}");
     }
 }

@@ -21,7 +21,7 @@ pub fn rate(text: &str) -> Result<u64, String> {
     let (count, unit) = plain.split_at(digits);
     let unit = UNITS.iter().find(|(name, _)| *name == unit.trim()).map(|(_, size)| *size);
     let parsed = count.parse::<u64>().ok().zip(unit).and_then(|(count, unit)| count.checked_mul(unit));
-    parsed.ok_or_else(|| "a number of bytes such as 20MB, 512KiB or 1000000".into())
+    parsed.ok_or_else(|| "expected a number of bytes, such as 20MB, 512KiB or 1000000".into())
 }
 
 /// A size.
@@ -43,9 +43,9 @@ pub fn time(seconds: u64) -> String {
 /// The time that a plan still takes.
 pub fn time_left(seconds: Option<u64>, is_assumed: bool) -> String {
     match seconds {
-        Some(seconds) if is_assumed => format!("{} left, assumed", time(seconds)),
+        Some(seconds) if is_assumed => format!("{} left at an assumed rate", time(seconds)),
         Some(seconds) => format!("about {} left", time(seconds)),
-        None => "time left not known".into(),
+        None => "time left unknown".into(),
     }
 }
 
@@ -75,6 +75,6 @@ mod tests {
             assert_eq!(time(seconds), text);
         }
         assert_eq!(time_left(Some(61), false), "about 1 min 1 s left");
-        assert_eq!(time_left(Some(61), true), "1 min 1 s left, assumed");
+        assert_eq!(time_left(Some(61), true), "1 min 1 s left at an assumed rate");
     }
 }

@@ -9,11 +9,12 @@ use crate::output;
 
 #[derive(clap::Args)]
 pub struct Upgrade {
-    /// Keep the cluster's feature level where it is, so that processes can go back to the release that they ran before.
+    /// Keep the cluster at its current feature level, so that you can roll back to the previous release.
     #[arg(long, conflicts_with = "let_go")]
     hold: bool,
-    /// Let the feature level rise as soon as all processes know the next one. That cannot be taken back.
-    #[arg(long)]
+    /// Finalize the upgrade: raise the feature level as soon as all processes support the next one. This cannot be
+    /// undone.
+    #[arg(long, visible_alias = "finalize")]
     let_go: bool,
     #[command(flatten)]
     caller: Caller,
@@ -23,8 +24,10 @@ pub struct Upgrade {
 pub async fn run(asked: Upgrade) -> Result<()> {
     let client = client(&asked.caller)?;
     let upgrade = match asked.hold || asked.let_go {
-        true => client.hold_level(asked.hold).await.map_err(explain).context("hold the feature level, or let it go")?,
-        false => client.upgrade().await.map_err(explain).context("ask what runs")?,
+        true => {
+            client.hold_level(asked.hold).await.map_err(explain).context("failed to hold or finalize the upgrade")?
+        }
+        false => client.upgrade().await.map_err(explain).context("failed to get the upgrade status")?,
     };
     match asked.caller.output {
         Output::Json | Output::Jsonl => output::json(&upgrade),
@@ -34,19 +37,22 @@ pub async fn run(asked: Upgrade) -> Result<()> {
 
 fn screen(upgrade: &ClusterUpgrade) -> Result<()> {
     member_table(&upgrade.members)?;
-    let held = if upgrade.held_at.is_some() { ", where it is held" } else { "" };
+    let held = if upgrade.held_at.is_some() { " (held; finalize with `dnc cluster upgrade --finalize`)" } else { "" };
     output::line(format_args!("\nthe cluster is at feature level {}{held}", upgrade.level))?;
     if upgrade.left.is_empty() {
         return output::line("nothing is left to do");
     }
-    output::line("left to do, in this order, one process at a time, each once dnc cluster status is healthy:")?;
+    output::line(
+        "remaining steps, in order (one process at a time; after each, wait until `dnc cluster \
+         status` is healthy):",
+    )?;
     upgrade.left.iter().zip(1..).try_for_each(|(step, at)| output::line(format_args!("  {at}. {}", plain(step))))
 }
 
 /// What each process runs.
 pub fn member_table(members: &[ClusterMember]) -> Result<()> {
     let row = |member: &ClusterMember| {
-        let version = if member.version.is_empty() { "not known".into() } else { plain(&member.version) };
+        let version = if member.version.is_empty() { "unknown".into() } else { plain(&member.version) };
         let id = member.id.map_or_else(|| "-".into(), |id| id.to_string());
         vec![member.role.clone(), id, plain(&member.address), version, member.level.to_string()]
     };

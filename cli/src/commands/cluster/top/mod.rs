@@ -29,8 +29,9 @@ const RATE_OVER: Duration = Duration::from_secs(30);
 /// Arguments of `dnc top`.
 #[derive(clap::Args)]
 pub struct Top {
-    /// Seconds from one look at the cluster to the next.
-    #[arg(long, value_name = "S", default_value_t = 2, value_parser = clap::value_parser!(u64).range(1..=3_600))]
+    /// Refresh interval, in seconds.
+    #[arg(long, visible_alias = "interval", value_name = "SECONDS", default_value_t = 2)]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..=3_600))]
     every: u64,
     #[command(flatten)]
     caller: Caller,
@@ -50,10 +51,10 @@ struct Seen {
 /// Shows the cluster until q, Esc, Ctrl-C or a signal.
 pub async fn run(asked: Top) -> Result<ExitCode> {
     let is_watched = io::stdout().is_terminal() && asked.caller.output == Output::Text;
-    ensure!(is_watched, "this needs a terminal; for programs there is `dnc cluster status -o json`");
+    ensure!(is_watched, "`dnc top` needs a terminal and text output; in scripts, use `dnc cluster status -o json`");
     let (client, stop) = (client(&asked.caller)?, shutdown::on_signals()?);
     let (seen, shown) = watch::channel(Seen::default());
-    look(&client, &seen).await.context("ask for the status")?;
+    look(&client, &seen).await.context("failed to get the cluster status")?;
     let looking = tokio::spawn(async move {
         let mut turns = interval(Duration::from_secs(asked.every));
         turns.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -64,7 +65,7 @@ pub async fn run(asked: Top) -> Result<ExitCode> {
             }
         }
     });
-    let mut terminal = ratatui::try_init().context("take the terminal")?;
+    let mut terminal = ratatui::try_init().context("failed to initialize the terminal")?;
     let ended = tokio::task::block_in_place(|| show(&mut terminal, &shown, || stop.is_cancelled()));
     looking.abort();
     ratatui::restore();
@@ -77,7 +78,7 @@ async fn look(client: &Client, seen: &watch::Sender<Seen>) -> Result<()> {
     let stats = |all_tenants| client.stats(StatsRequest { all_tenants });
     let stats = timeout(LOOK, async { if let Ok(all) = stats(true).await { Ok(all) } else { stats(false).await } });
     let (cluster, stats) = tokio::join!(cluster, stats);
-    let (status, shards) = cluster.map_err(|_| anyhow!("no router answers"))?.map_err(explain)?;
+    let (status, shards) = cluster.map_err(|_| anyhow!("no router responded"))?.map_err(explain)?;
     seen.send_modify(|seen| {
         (seen.status, seen.shards, seen.failure) = (status, shards.shards, None);
         seen.count(Instant::now(), stats.ok().and_then(Result::ok).map(|stats| stats.checks_today));

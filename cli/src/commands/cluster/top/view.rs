@@ -21,19 +21,19 @@ pub fn draw(frame: &mut Frame<'_>, seen: &Seen, first_shard: usize) {
     frame.render_widget(table(show::NODE_HEAD, seen.status.nodes.iter().map(show::node_row).collect()), nodes);
     let shown = seen.shards.iter().skip(first_shard);
     frame.render_widget(table(show::SHARD_HEAD, shown.map(show::shard_row).collect()), shards);
-    frame.render_widget("q: quit   up, down: more shards".dim(), keys);
+    frame.render_widget("q: quit   up/down: scroll shards".dim(), keys);
 }
 
 fn summary(seen: &Seen) -> Vec<Line<'static>> {
     let (status, headline) = (&seen.status, show::headline(&seen.status));
     let mut lines = vec![Line::from(match &seen.failure {
-        Some(why) => format!("NOT KNOWN: {why}. What follows is old.").yellow().bold(),
+        Some(why) => format!("UNKNOWN: {why}. The data below is out of date.").yellow().bold(),
         None if status.healthy => headline.green().bold(),
         None => headline.red().bold(),
     })];
     lines.extend(show::counts(status).map(Line::from));
     if let Some((_, today)) = seen.checks.back() {
-        let rate = seen.rate().map_or_else(String::new, |rate| format!(", about {} a second", thousands(rate)));
+        let rate = seen.rate().map_or_else(String::new, |rate| format!(", about {} per second", thousands(rate)));
         lines.push(format!("{} checks today{rate}", thousands(*today)).into());
     }
     lines.extend(status.problems.iter().flat_map(show::problem).map(Line::from));
@@ -67,10 +67,10 @@ mod tests {
         let status = ClusterStatus { healthy: true, problems: vec![problem], nodes, ..Default::default() };
         let mut seen = Seen { status, shards: vec![ClusterShard::default()], ..Default::default() };
         let shown = screen(&seen, 80, 24);
-        for words in ["healthy", "node 4 is idle", "-> apply", "n4:7420", "no majority"] {
+        for words in ["healthy", "node 4 is idle", "-> apply", "n4:7420", "no quorum"] {
             assert!(shown.contains(words), "{words}\n{shown}");
         }
-        seen.failure = Some("no router answers".into());
-        assert!(!screen(&seen, 80, 24).contains("healthy") && screen(&seen, 10, 3).contains("NOT KNOWN"));
+        seen.failure = Some("no router responded".into());
+        assert!(!screen(&seen, 80, 24).contains("healthy") && screen(&seen, 10, 3).contains("UNKNOWN"));
     }
 }
