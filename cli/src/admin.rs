@@ -21,7 +21,7 @@ pub async fn serve(
     cannot: impl Fn() -> Option<String> + Clone + Send + Sync + 'static,
     stop: CancellationToken,
 ) -> Result<()> {
-    let listener = tokio::net::TcpListener::from_std(listener).context("take the HTTP socket")?;
+    let listener = tokio::net::TcpListener::from_std(listener).context("failed to set up the HTTP listener")?;
     let paths = Router::new()
         .route(
             "/metrics",
@@ -29,7 +29,7 @@ pub async fn serve(
         )
         .route("/healthz", get(|| async { "ok\n" }))
         .route("/readyz", get(move || async move { readiness(*ready.borrow(), cannot()) }));
-    axum::serve(listener, paths).with_graceful_shutdown(stop.cancelled_owned()).await.context("serve HTTP")
+    axum::serve(listener, paths).with_graceful_shutdown(stop.cancelled_owned()).await.context("failed to serve HTTP")
 }
 
 fn readiness(ready: bool, cannot: Option<String>) -> (StatusCode, String) {
@@ -45,8 +45,8 @@ mod tests {
     #[test]
     fn who_is_ready_says_what_it_cannot_do() {
         assert_eq!(readiness(true, None), (StatusCode::OK, "ready\n".into()));
-        let full = readiness(true, Some("it takes no writes: its disk is full".into()));
-        assert_eq!(full, (StatusCode::OK, "ready, but it takes no writes: its disk is full\n".into()));
+        let full = readiness(true, Some("it accepts no writes: its disk is full".into()));
+        assert_eq!(full, (StatusCode::OK, "ready, but it accepts no writes: its disk is full\n".into()));
         assert_eq!(readiness(false, None).0, StatusCode::SERVICE_UNAVAILABLE);
     }
 }

@@ -22,14 +22,14 @@ impl Folder {
     /// Makes the folder if need be, makes sure that it can be written, and holds it.
     pub fn hold(path: &Path) -> Result<Self> {
         let shown = path.display();
-        fs::create_dir_all(path).with_context(|| format!("create the data folder {shown}"))?;
+        fs::create_dir_all(path).with_context(|| format!("failed to create data directory {shown}"))?;
         let mut file = OpenOptions::new()
             .create(true)
             .truncate(false)
             .read(true)
             .write(true)
             .open(path.join(LOCK))
-            .with_context(|| format!("write to the data folder {shown}"))?;
+            .with_context(|| format!("failed to write to data directory {shown}"))?;
         match file.try_lock() {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => {
@@ -38,17 +38,18 @@ impl Folder {
                 let _ = file.read_to_string(&mut holder);
                 let holder = if holder.trim().is_empty() { "unknown" } else { holder.trim() };
                 bail!(
-                    "the data folder {shown} is in use by another dnc process (process {holder}): stop it, or give another --data-dir"
+                    "data directory {shown} is in use by another dnc process (process {holder}); stop it, or use \
+                     another --data-dir"
                 );
             }
             Err(TryLockError::Error(error)) => {
-                return Err(error).with_context(|| format!("lock the data folder {shown}"));
+                return Err(error).with_context(|| format!("failed to lock data directory {shown}"));
             }
         }
         match file.set_len(0).and_then(|()| writeln!(file, "{}", std::process::id())) {
             // Who holds it is only told to people, and a server starts on a full disk.
             Err(error) if error.kind() != ErrorKind::StorageFull => {
-                return Err(error).with_context(|| format!("write to the data folder {shown}"));
+                return Err(error).with_context(|| format!("failed to write to data directory {shown}"));
             }
             _ => {}
         }

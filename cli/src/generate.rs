@@ -21,22 +21,22 @@ const BUFFER: usize = 1 << 20;
 /// Arguments of `dnc generate`.
 #[derive(clap::Args)]
 pub struct Generate {
-    /// How many numbers, all different: 1 to 1,000,000,000. The national registry has 258,500,000.
+    /// Count of distinct phone numbers, from 1 to 1,000,000,000. The National DNC Registry has 258,500,000.
     #[arg(long, value_name = "N", default_value_t = 1_000_000)]
     numbers: u64,
-    /// Seed of everything that is left to chance: the same seed and --numbers make the same list.
-    #[arg(long, value_name = "S", default_value_t = 1)]
+    /// Random seed. The same seed and --numbers produce the same list.
+    #[arg(long, value_name = "SEED", default_value_t = 1)]
     seed: u64,
-    /// In which order.
+    /// Order of the numbers.
     #[arg(long, value_enum, default_value_t = Order::Ascending)]
     order: Order,
-    /// How a number is written.
+    /// List file format.
     #[arg(long, value_enum, default_value_t = Format::FtcFlat)]
     format: Format,
-    /// The file; stdout unless given.
+    /// Output file (default: standard output).
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
-    /// How to print what was written, which goes to stdout if --out is given and to stderr if not.
+    /// Format of the summary, which goes to standard output with --out, and otherwise to standard error.
     #[arg(short, long, value_enum, default_value_t = Output::Text)]
     output: Output,
 }
@@ -44,9 +44,9 @@ pub struct Generate {
 /// In which order numbers come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Order {
-    /// As the national registry's files are.
+    /// Sorted, as in the National DNC Registry's files.
     Ascending,
-    /// In an order that looks random.
+    /// Pseudorandom order.
     Random,
 }
 
@@ -54,9 +54,9 @@ enum Order {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 #[value(rename_all = "snake_case")]
 enum Format {
-    /// `NPA,7digits`, the national registry's full list.
+    /// `NPA,7digits`, as in the National DNC Registry's full list.
     FtcFlat,
-    /// Ten digits.
+    /// 10 digits per line.
     Digits,
 }
 
@@ -70,16 +70,17 @@ struct Written {
 /// Writes the list.
 pub fn run(asked: &Generate) -> Result<ExitCode> {
     let begun = Instant::now();
-    let list = NationalList::new(asked.seed, asked.numbers).context("read --numbers")?;
+    let list = NationalList::new(asked.seed, asked.numbers).context("invalid --numbers")?;
     let out = asked.out.as_ref().filter(|path| !output::takes_stdout(path));
     let bytes = match out {
         Some(path) => {
-            let file = File::create(path).with_context(|| format!("create {}", path.display()))?;
-            let (file, bytes) = write(&list, asked, file).with_context(|| format!("write {}", path.display()))?;
-            file.sync_all().with_context(|| format!("write {}", path.display()))?;
+            let file = File::create(path).with_context(|| format!("failed to create {}", path.display()))?;
+            let (file, bytes) =
+                write(&list, asked, file).with_context(|| format!("failed to write {}", path.display()))?;
+            file.sync_all().with_context(|| format!("failed to write {}", path.display()))?;
             bytes
         }
-        None => write(&list, asked, io::stdout().lock()).context("write the list")?.1,
+        None => write(&list, asked, io::stdout().lock()).context("failed to write the list")?.1,
     };
     let written = Written { numbers: list.numbers(), bytes, seconds: begun.elapsed().as_secs_f64() };
     let said = match asked.output {

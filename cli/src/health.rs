@@ -23,13 +23,14 @@ const ANSWER_MAX: u64 = 4_096;
 /// Arguments of `dnc health`.
 #[derive(clap::Args)]
 pub struct Health {
-    /// Where the process serves /readyz and /healthz: a router's HTTP address, or the http_listen of a voter or a node.
+    /// Address that serves /readyz and /healthz: the http_listen address of a router, voter or node.
     #[arg(value_name = "HOST:PORT", default_value = "127.0.0.1:7480")]
     address: String,
-    /// File with the CA of a router that serves TLS; not for voters and nodes, whose http_listen is always clear.
+    /// CA certificate file, for a router that uses TLS. Not for voters and nodes, whose http_listen is always
+    /// plaintext.
     #[arg(long, value_name = "FILE")]
     ca: Option<PathBuf>,
-    /// Ask whether it lives instead.
+    /// Check liveness (/healthz) instead of readiness (/readyz).
     #[arg(long)]
     live: bool,
 }
@@ -38,18 +39,18 @@ pub struct Health {
 pub async fn run(asked: Health) -> Result<ExitCode> {
     let path = if asked.live { "/healthz" } else { "/readyz" };
     let answer = timeout(LIMIT, ask(&asked.address, asked.ca.as_deref(), path)).await;
-    let answer = answer.with_context(|| format!("no answer within {} s", LIMIT.as_secs())).and_then(|done| done);
-    let answer = answer.with_context(|| format!("ask {}{path}", asked.address))?;
+    let answer = answer.with_context(|| format!("no response within {} s", LIMIT.as_secs())).and_then(|done| done);
+    let answer = answer.with_context(|| format!("failed to query {}{path}", asked.address))?;
     let (status, words) = (status_of(&answer)?, words_of(&answer));
-    output::line(format_args!("{} answers {status} to {path}: {words}", asked.address))?;
+    output::line(format_args!("{} returned {status} for {path}: {words}", asked.address))?;
     Ok(if status == 200 { ExitCode::SUCCESS } else { ExitCode::from(NOT_READY) })
 }
 
 async fn ask(address: &str, ca: Option<&Path>, path: &str) -> Result<String> {
     match ca {
-        None => exchange(TcpStream::connect(address).await.context("connect")?, address, path).await,
+        None => exchange(TcpStream::connect(address).await.context("failed to connect")?, address, path).await,
         Some(ca) => {
-            let connection = CaFile::new(ca).connect(address, Protocol::Http).await.context("connect")?;
+            let connection = CaFile::new(ca).connect(address, Protocol::Http).await.context("failed to connect")?;
             exchange(connection, address, path).await
         }
     }
@@ -57,10 +58,10 @@ async fn ask(address: &str, ca: Option<&Path>, path: &str) -> Result<String> {
 
 async fn exchange(mut connection: impl AsyncRead + AsyncWrite + Unpin, address: &str, path: &str) -> Result<String> {
     let request = format!("GET {path} HTTP/1.0\r\nHost: {address}\r\n\r\n");
-    connection.write_all(request.as_bytes()).await.context("send the request")?;
-    connection.flush().await.context("send the request")?;
+    connection.write_all(request.as_bytes()).await.context("failed to send the request")?;
+    connection.flush().await.context("failed to send the request")?;
     let mut answer = Vec::new();
-    connection.take(ANSWER_MAX).read_to_end(&mut answer).await.context("read the answer")?;
+    connection.take(ANSWER_MAX).read_to_end(&mut answer).await.context("failed to read the response")?;
     Ok(String::from_utf8_lossy(&answer).into_owned())
 }
 
@@ -68,8 +69,8 @@ async fn exchange(mut connection: impl AsyncRead + AsyncWrite + Unpin, address: 
 fn status_of(answer: &str) -> Result<u16> {
     let words = answer.lines().next().unwrap_or_default().split_whitespace().collect::<Vec<_>>();
     match words.as_slice() {
-        [protocol, code, ..] if protocol.starts_with("HTTP/") => code.parse().context("read the status code"),
-        _ => bail!("what answers does not speak HTTP"),
+        [protocol, code, ..] if protocol.starts_with("HTTP/") => code.parse().context("invalid HTTP status code"),
+        _ => bail!("the response is not HTTP; check that this is the http_listen port, and whether it needs --ca"),
     }
 }
 

@@ -26,16 +26,16 @@ pub fn allow_many_files() {
 pub fn bind(setting: Setting, address: &str) -> Result<Bound> {
     bind_plain(address).map_err(|error| {
         let why = match error.kind() {
-            io::ErrorKind::AddrInUse => "another process listens there".to_owned(),
+            io::ErrorKind::AddrInUse => "the address is in use by another process".to_owned(),
             _ => error.to_string(),
         };
-        anyhow::anyhow!("cannot listen on `{address}`: {why}; {setting} sets it")
+        anyhow::anyhow!("cannot listen on `{address}`: {why}; change it with {setting}")
     })
 }
 
 /// Binds a port of loopback that the system chooses.
 pub fn bind_loopback() -> Result<Bound> {
-    bind_plain("127.0.0.1:0").context("listen on loopback")
+    bind_plain("127.0.0.1:0").context("failed to listen on loopback")
 }
 
 fn bind_plain(address: &str) -> io::Result<Bound> {

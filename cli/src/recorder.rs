@@ -36,8 +36,8 @@ pub fn install(role: &'static str, folder: &Path) -> Result<Metrics> {
         .set_buckets_for_metric(Matcher::Suffix("_bytes".into()), &BYTES)?
         .build_recorder();
     let handle = recorder.handle();
-    metrics::set_global_recorder(recorder).ok().context("install the metrics recorder")?;
-    metrics::describe_gauge!("dnc_build_info", "always 1; its labels say what runs here");
+    metrics::set_global_recorder(recorder).ok().context("failed to install the metrics recorder")?;
+    metrics::describe_gauge!("dnc_build_info", "always 1; the labels give the version and role of this process");
     metrics::gauge!("dnc_build_info", "version" => env!("CARGO_PKG_VERSION"), "role" => role).set(1.0);
     let upkeep = handle.clone();
     let vitals = Vitals::of(folder);

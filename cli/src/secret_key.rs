@@ -26,7 +26,7 @@ pub fn file(folder: &Path, name: &str) -> Result<PathBuf> {
         std::fs::rename(&unfinished, &path)?;
         std::fs::File::open(folder)?.sync_all()
     };
-    make().with_context(|| format!("make the key file {}", path.display()))?;
+    make().with_context(|| format!("failed to create key file {}", path.display()))?;
     Ok(path)
 }
 

@@ -16,8 +16,8 @@ const IMPATIENT: i32 = 130;
 
 /// A token that SIGTERM and SIGINT cancel. A second signal ends the process at once.
 pub fn on_signals() -> Result<CancellationToken> {
-    let mut terminate = signal(SignalKind::terminate()).context("listen for SIGTERM")?;
-    let mut interrupt = signal(SignalKind::interrupt()).context("listen for SIGINT")?;
+    let mut terminate = signal(SignalKind::terminate()).context("failed to listen for SIGTERM")?;
+    let mut interrupt = signal(SignalKind::interrupt()).context("failed to listen for SIGINT")?;
     let stop = CancellationToken::new();
     let token = stop.clone();
     tokio::spawn(async move {
@@ -25,7 +25,7 @@ pub fn on_signals() -> Result<CancellationToken> {
         info!(signal = name, limit_s = LIMIT.as_secs(), "stopping");
         token.cancel();
         let name = either(&mut terminate, &mut interrupt).await;
-        warn!(signal = name, "stopping at once");
+        warn!(signal = name, "second signal received, exiting immediately");
         exit_at_once();
     });
     Ok(stop)
@@ -44,7 +44,7 @@ async fn within<T>(limit: Duration, stop: &CancellationToken, work: impl Future<
     }
     match tokio::time::timeout(limit, work).await {
         Ok(done) => done,
-        Err(_) => Err(anyhow!("not stopped within {limit:?}, giving up")),
+        Err(_) => Err(anyhow!("graceful shutdown timed out after {limit:?}")),
     }
 }
 

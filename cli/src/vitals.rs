@@ -15,13 +15,19 @@ pub struct Vitals {
 
 /// Says what the gauges mean, for the exporter.
 fn describe() {
-    metrics::describe_gauge!("process_resident_memory_bytes", "memory of this process");
+    metrics::describe_gauge!("process_resident_memory_bytes", "resident memory of this process, in bytes");
     metrics::describe_gauge!(
         "dnc_memory_limit_bytes",
-        "memory that this process may use: its control group's, or the machine's"
+        "memory limit of this process, in bytes: the cgroup limit, or the machine's memory"
     );
-    metrics::describe_gauge!("dnc_disk_bytes", "size of the disk that this process's folder is on");
-    metrics::describe_gauge!("dnc_disk_free_bytes", "what is free of it");
+    metrics::describe_gauge!(
+        "dnc_disk_bytes",
+        "size of the file system that holds this process's data or spool directory, in bytes"
+    );
+    metrics::describe_gauge!(
+        "dnc_disk_free_bytes",
+        "free space on the file system that holds this process's data or spool directory, in bytes"
+    );
 }
 
 /// The value of a line such as `VmRSS:     1024 kB`, in bytes.

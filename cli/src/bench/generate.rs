@@ -16,19 +16,19 @@ use super::population::Population;
 use crate::args::Output;
 use crate::output;
 
-/// Write lists of generated numbers, to be imported before the load: `dnc bench` with the same `--numbers`, `--areas` and
-/// `--seed` knows which numbers are in them.
+/// Generate lists of synthetic numbers to import before a benchmark. Run `dnc bench` with the same `--numbers`,
+/// `--areas` and `--seed`, so that it knows which numbers are listed.
 #[derive(clap::Args)]
 pub struct Generate {
     #[command(flatten)]
     population: PopulationArgs,
-    /// Folder for the files; it is made if need be.
+    /// Output directory. It is created if needed.
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
-    /// The lists' own date, in their names. Today (UTC) unless given.
+    /// List date, used in the file names (default: today, UTC).
     #[arg(long, value_name = "YYYY-MM-DD")]
     list_date: Option<Date>,
-    /// How to print the answer.
+    /// Output format.
     #[arg(short, long, value_enum, default_value_t = Output::Text)]
     output: Output,
 }
@@ -47,13 +47,14 @@ pub fn run(asked: &Generate) -> Result<ExitCode> {
     let population = asked.population.population()?;
     let date = asked.list_date.unwrap_or_else(today);
     let begun = Instant::now();
-    fs::create_dir_all(&asked.out).with_context(|| format!("create the folder {}", asked.out.display()))?;
+    fs::create_dir_all(&asked.out).with_context(|| format!("failed to create directory {}", asked.out.display()))?;
     let mut written =
         Written { folder: asked.out.clone(), files: Vec::new(), numbers: population.numbers(), bytes: 0, seconds: 0.0 };
     for (place, area) in population.areas().iter().enumerate() {
         let name = file_name(date, *area, asked.population.seed);
         let path = asked.out.join(&name);
-        written.bytes += write(&path, &population, place).with_context(|| format!("write {}", path.display()))?;
+        written.bytes +=
+            write(&path, &population, place).with_context(|| format!("failed to write {}", path.display()))?;
         written.files.push(name);
     }
     written.seconds = begun.elapsed().as_secs_f64();

@@ -40,7 +40,8 @@ pub async fn run(load: &Load) -> Result<Report> {
     let mut clients = Vec::with_capacity(load.connections);
     for router in connection.routers.iter().cycle().take(load.connections) {
         let client = Client::connect(router, &caller, way, Duration::from_millis(load.deadline_ms)).await;
-        let client = client.map_err(|status| anyhow!("connect to the router at {router}: {}", status.message()))?;
+        let client =
+            client.map_err(|status| anyhow!("failed to connect to the router at {router}: {}", status.message()))?;
         clients.push(client);
     }
     let window = Window::after(Duration::from_secs(load.warmup_seconds), Duration::from_secs(load.seconds));
@@ -54,7 +55,7 @@ pub async fn run(load: &Load) -> Result<Report> {
     }
     let mut sum = Tally::new(window);
     while let Some(tally) = workers.join_next().await {
-        sum.add(tally.context("a worker ended early")?);
+        sum.add(tally.context("a benchmark worker stopped unexpectedly")?);
     }
     Ok(Report::new(load, connection.routers, sum))
 }

@@ -35,14 +35,14 @@ enum Generator {
 /// Which numbers there are. The same three values give the same numbers everywhere.
 #[derive(clap::Args, Clone)]
 pub struct PopulationArgs {
-    /// How many numbers are listed.
+    /// Count of listed numbers.
     #[arg(long, value_name = "N", default_value_t = 20_000_000)]
     numbers: u64,
-    /// Area codes (201,212), or how many of them from 201 upwards.
-    #[arg(long, value_name = "N|CODES", default_value = "25")]
+    /// Area codes (such as 201,212), or a count of area codes starting at 201.
+    #[arg(long, visible_alias = "area-codes", value_name = "N|CODES", default_value = "25")]
     areas: String,
-    /// Seed of everything that is left to chance.
-    #[arg(long, value_name = "S", default_value_t = 1)]
+    /// Random seed.
+    #[arg(long, value_name = "SEED", default_value_t = 1)]
     seed: u64,
 }
 
@@ -51,28 +51,28 @@ pub struct PopulationArgs {
 pub struct Load {
     #[command(flatten)]
     population: PopulationArgs,
-    /// How numbers are asked for.
+    /// Request type.
     #[arg(long, value_enum, default_value_t = Mode::Unary)]
     mode: Mode,
-    /// Connections, spread over the routers.
-    #[arg(long, value_name = "C", default_value_t = 4)]
+    /// Number of connections, spread across the routers.
+    #[arg(long, value_name = "N", default_value_t = 4)]
     connections: usize,
-    /// Requests under way at a time, on each connection. With `stream`, numbers.
+    /// Concurrent requests per connection. With `stream`, concurrent numbers.
     #[arg(long, value_name = "N", default_value_t = 16)]
     in_flight: usize,
-    /// Numbers in one bulk.
+    /// Phone numbers per bulk request.
     #[arg(long, value_name = "N", default_value_t = 1_000)]
     bulk_size: usize,
-    /// Share of the numbers that are listed, 0 to 1.
-    #[arg(long, value_name = "R", default_value_t = 0.5)]
+    /// Fraction of the checked numbers that are listed, from 0 to 1.
+    #[arg(long, value_name = "RATIO", default_value_t = 0.5)]
     hit_ratio: f64,
-    /// How long to measure.
-    #[arg(long, value_name = "T", default_value_t = 10)]
+    /// Duration of the measurement, in seconds.
+    #[arg(long, value_name = "SECONDS", default_value_t = 10)]
     seconds: u64,
-    /// How long to warm up before.
-    #[arg(long, value_name = "T", default_value_t = 2)]
+    /// Duration of the warm-up, in seconds.
+    #[arg(long, value_name = "SECONDS", default_value_t = 2)]
     warmup_seconds: u64,
-    /// How long one request may take.
+    /// Timeout for each request, in milliseconds.
     #[arg(long, value_name = "MS", default_value_t = 1_000)]
     deadline_ms: u64,
     #[command(flatten)]
@@ -83,13 +83,13 @@ pub struct Load {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Mode {
-    /// One number a request.
+    /// One number per request.
     Unary,
-    /// Many numbers a request.
+    /// Many numbers per request.
     Bulk,
-    /// Many numbers a request, as integers.
+    /// Many numbers per request, sent as integers.
     Packed,
-    /// One stream for each connection.
+    /// One stream per connection.
     Stream,
 }
 
@@ -110,20 +110,20 @@ pub async fn run(asked: BenchArgs) -> Result<ExitCode> {
 
 impl PopulationArgs {
     fn population(&self) -> Result<Population> {
-        let areas = population::areas(&self.areas).map_err(|error| error.context("read --areas"))?;
+        let areas = population::areas(&self.areas).map_err(|error| error.context("invalid --areas"))?;
         Population::new(self.seed, areas, self.numbers)
     }
 }
 
 impl Load {
     fn check(&self) -> Result<()> {
-        ensure!((1..=1_000).contains(&self.connections), "--connections is 1 to 1,000");
-        ensure!((1..=100_000).contains(&self.in_flight), "--in-flight is 1 to 100,000");
-        ensure!((1..=10_000).contains(&self.bulk_size), "--bulk-size is 1 to 10,000");
-        ensure!((0.0..=1.0).contains(&self.hit_ratio), "--hit-ratio is 0 to 1");
-        ensure!((1..=86_400).contains(&self.seconds), "--seconds is 1 to 86,400");
-        ensure!(self.warmup_seconds <= 3_600, "--warmup-seconds is at most 3,600");
-        ensure!((1..=60_000).contains(&self.deadline_ms), "--deadline-ms is 1 to 60,000");
+        ensure!((1..=1_000).contains(&self.connections), "--connections must be from 1 to 1,000");
+        ensure!((1..=100_000).contains(&self.in_flight), "--in-flight must be from 1 to 100,000");
+        ensure!((1..=10_000).contains(&self.bulk_size), "--bulk-size must be from 1 to 10,000");
+        ensure!((0.0..=1.0).contains(&self.hit_ratio), "--hit-ratio must be from 0 to 1");
+        ensure!((1..=86_400).contains(&self.seconds), "--seconds must be from 1 to 86,400");
+        ensure!(self.warmup_seconds <= 3_600, "--warmup-seconds must be at most 3,600");
+        ensure!((1..=60_000).contains(&self.deadline_ms), "--deadline-ms must be from 1 to 60,000");
         Ok(())
     }
 }

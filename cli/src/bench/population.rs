@@ -45,7 +45,7 @@ pub fn areas(text: &str) -> Result<Vec<u16>> {
     for part in parts {
         let code: u16 = part.parse()?;
         ensure!(is_plain(code), "`{part}` is not an area code from 200 to 989");
-        ensure!(!areas.contains(&code), "area code {part} is named twice");
+        ensure!(!areas.contains(&code), "area code {part} is given twice");
         areas.push(code);
     }
     Ok(areas)
@@ -75,7 +75,7 @@ impl Population {
         let most = u64::from(population.blocks()) * u64::from(LINES - 1);
         if population.areas.is_empty() || numbers == 0 || numbers > most {
             bail!(
-                "{} areas hold 1 to {most} listed numbers, these are {numbers}: give other --areas or --numbers",
+                "{} area codes can hold 1 to {most} listed numbers, not {numbers}; change --areas or --numbers",
                 population.areas.len()
             );
         }

@@ -112,13 +112,13 @@ impl Report {
         ))?;
         if listed_elsewhere > 0 {
             output::line(format_args!(
-                "            {} LISTED that this population does not list",
+                "            {} LISTED although not in the generated lists",
                 shown(listed_elsewhere)
             ))?;
         }
         if false_clear > 0 {
             output::line(format_args!(
-                "            {} CLEAR that this population lists: are its lists loaded?",
+                "            {} CLEAR although in the generated lists: were the lists imported?",
                 shown(false_clear)
             ))?;
         }

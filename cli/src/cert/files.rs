@@ -13,20 +13,20 @@ pub const SECRET: u32 = 0o600;
 pub const PUBLIC: u32 = 0o644;
 
 pub fn make_folder(path: &Path) -> Result<()> {
-    fs::create_dir_all(path).with_context(|| format!("create the folder {}", path.display()))
+    fs::create_dir_all(path).with_context(|| format!("failed to create directory {}", path.display()))
 }
 
 pub fn read(path: &Path) -> Result<String> {
-    fs::read_to_string(path).with_context(|| format!("read {}", path.display()))
+    fs::read_to_string(path).with_context(|| format!("failed to read {}", path.display()))
 }
 
 /// Writes a file that is not there yet.
 pub fn write_new(path: &Path, text: &str, mode: u32) -> Result<()> {
     match write(path, text, mode) {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
-            bail!("{} is there already, and is left as it is", path.display())
+            bail!("{} already exists and was not overwritten", path.display())
         }
-        done => done.with_context(|| format!("write {}", path.display())),
+        done => done.with_context(|| format!("failed to write {}", path.display())),
     }
 }
 
@@ -35,7 +35,9 @@ pub fn replace(path: &Path, text: &str, mode: u32) -> Result<()> {
     let new = path.with_extension("new");
     // Left by a command that was killed.
     let _ = fs::remove_file(&new);
-    write(&new, text, mode).and_then(|()| fs::rename(&new, path)).with_context(|| format!("replace {}", path.display()))
+    write(&new, text, mode)
+        .and_then(|()| fs::rename(&new, path))
+        .with_context(|| format!("failed to replace {}", path.display()))
 }
 
 fn write(path: &Path, text: &str, mode: u32) -> io::Result<()> {

@@ -32,52 +32,54 @@ pub struct CertArgs {
 
 #[derive(Subcommand)]
 enum CertCommand {
-    /// Make a CA for a cluster: ca.pem, which all processes and callers get, and ca.key, which only this command needs; or else voters,
-    /// with join-tokens, so that nodes and routers get their certificates from them.
+    /// Create a certificate authority (CA) for a cluster: ca.pem, ca.key and join-tokens.
+    ///
+    /// Give ca.pem to all processes and clients. Keep ca.key offline for `dnc cert issue`, or give it to the meta
+    /// voters with join-tokens, so that they issue the certificates of nodes and routers.
     Ca(Ca),
-    /// Make a certificate for a process: cert.pem, key.pem and ca.pem, all that it needs.
+    /// Issue a certificate for a process. Writes the files that it needs: cert.pem, key.pem and ca.pem.
     Issue(Issue),
-    /// Show whom certificates name, and until when they are good.
+    /// Show the identity and expiration date of each certificate in a file.
     Show {
-        /// A file with certificates.
+        /// Certificate file (PEM).
         file: PathBuf,
     },
 }
 
 #[derive(Args)]
 struct Ca {
-    /// Folder for the CA.
+    /// Output directory for the CA.
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
-    /// Name of the cluster: its processes speak with no other one, though the same CA may have signed for both.
+    /// Cluster name. Processes reject peers from another cluster, even if the same CA signed both.
     #[arg(long, value_name = "NAME", default_value = "dnc")]
     cluster: String,
-    /// For how long it is good.
+    /// Validity period, in days.
     #[arg(long, value_name = "N", default_value_t = 3_650, value_parser = clap::value_parser!(u32).range(1..=36_500))]
     days: u32,
 }
 
 #[derive(Args)]
 struct Issue {
-    /// Folder of the CA.
+    /// Directory that contains the CA.
     #[arg(long, value_name = "DIR")]
     ca: PathBuf,
-    /// What the process is for: meta, node, router, or operator for a person.
+    /// Role of the process: meta, node or router. For a person, use operator.
     #[arg(long)]
     role: Role,
-    /// Its name, for people and logs.
+    /// Name of the process, as shown in logs.
     #[arg(long)]
     name: String,
-    /// Host names and addresses at which others reach it.
+    /// Host names and IP addresses that peers and clients use to reach the process.
     #[arg(long, value_name = "HOST", value_delimiter = ',')]
     host: Vec<String>,
-    /// Folder for its files.
+    /// Output directory.
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
-    /// For how long it is good.
+    /// Validity period, in days.
     #[arg(long, value_name = "N", default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..=36_500))]
     days: u32,
-    /// Replace the certificate and the key that are there. The CAs in ca.pem stay, and this one is added.
+    /// Replace the existing certificate and key. This CA is added to ca.pem, and the CAs already in it are kept.
     #[arg(long)]
     renew: bool,
 }
@@ -103,7 +105,8 @@ fn make_ca(asked: &Ca) -> Result<()> {
     files::write_new(&asked.out.join(CA), &made.cert, files::PUBLIC)?;
     files::write_new(&asked.out.join(JOIN_TOKENS), &join_tokens(), files::SECRET)?;
     output::line(format_args!(
-        "made the CA of cluster {} in {}; keep {CA_KEY} where no process runs, or give it to the voters with {JOIN_TOKENS}",
+        "created the CA for cluster {} in {}; keep {CA_KEY} offline, or give it to the voters with \
+         {JOIN_TOKENS}",
         asked.cluster,
         asked.out.display()
     ))
@@ -116,14 +119,15 @@ fn join_tokens() -> String {
 
 fn issue(asked: &Issue) -> Result<()> {
     let (cert, key) = (files::read(&asked.ca.join(CA))?, files::read(&asked.ca.join(CA_KEY))?);
-    let authority = Authority::open(&cert, &key).with_context(|| format!("use the CA in {}", asked.ca.display()))?;
+    let authority =
+        Authority::open(&cert, &key).with_context(|| format!("failed to load the CA in {}", asked.ca.display()))?;
     let made = authority.issue(asked.role, &asked.name, &asked.host, days(asked.days))?;
     files::make_folder(&asked.out)?;
     let write = if asked.renew { files::replace } else { files::write_new };
     write(&asked.out.join(KEY), &made.key, files::SECRET)?;
     write(&asked.out.join(CERT), &made.cert, files::PUBLIC)?;
     trust(&asked.out.join(CA), authority.pem())?;
-    output::line(format_args!("made the certificate of {} {} in {}", asked.role, asked.name, asked.out.display()))
+    output::line(format_args!("created the certificate for {} {} in {}", asked.role, asked.name, asked.out.display()))
 }
 
 /// Sees to it that a file of CAs holds this one. The others stay: while one CA is changed for another, both are trusted.
@@ -137,7 +141,7 @@ fn trust(path: &Path, ca: &str) -> Result<()> {
 
 fn show(file: &Path) -> Result<()> {
     let text = files::read(file)?;
-    let all = Certificate::read_all(text.as_bytes()).with_context(|| format!("read {}", file.display()))?;
+    let all = Certificate::read_all(text.as_bytes()).with_context(|| format!("failed to read {}", file.display()))?;
     for certificate in all {
         let left = certificate.not_after.duration_since(SystemTime::now());
         let left = left.map_or_else(|_| "expired".into(), |left| format!("{} days left", left.as_secs() / 86_400));
@@ -197,10 +201,10 @@ mod tests {
         let (old, new, out) = (folder.path().join("old"), folder.path().join("new"), folder.path().join("node-1"));
         ca(&old).unwrap();
         ca(&new).unwrap();
-        assert!(ca(&old).unwrap_err().to_string().contains("is there already"));
+        assert!(ca(&old).unwrap_err().to_string().contains("already exists"));
         node(&old, &out, false).unwrap();
         let before = files::read(&out.join(CERT)).unwrap();
-        assert!(node(&new, &out, false).unwrap_err().to_string().contains("is there already"));
+        assert!(node(&new, &out, false).unwrap_err().to_string().contains("already exists"));
         assert_eq!(files::read(&out.join(CERT)).unwrap(), before);
         for _ in 0..2 {
             node(&new, &out, true).unwrap();

@@ -50,7 +50,8 @@ try next:
   dnc suppress add 201-555-0123 --reason \"asked by phone\" --added-by me
   dnc audit history 201-555-0123
 
-Ctrl-C stops it; the data stays. The example's list makes the rest of area code 201 CLEAR: call nobody by it."
+Press Ctrl-C to stop. The data is kept.
+The sample list makes every other 201 number CLEAR. If you import it, do not use this data directory for real calls."
     )
 }
 

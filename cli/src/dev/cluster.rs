@@ -176,22 +176,23 @@ type Ended = Result<(String, Result<()>), tokio::task::JoinError>;
 
 /// A part ended although nobody had told it to.
 fn early(ended: Ended) -> Result<()> {
-    let (name, done) = ended.context("a part of the cluster panicked")?;
+    let (name, done) = ended.context("a cluster component panicked")?;
     match done {
-        Ok(()) => Err(anyhow!("{name} ended by itself")),
-        Err(error) => Err(error.context(format!("{name} ended"))),
+        Ok(()) => Err(anyhow!("{name} stopped unexpectedly")),
+        Err(error) => Err(error.context(format!("{name} failed"))),
     }
 }
 
 /// A part ended as it was told to; it may have failed at that.
 fn failure(ended: Ended) -> Result<()> {
-    let (name, done) = ended.context("a part of the cluster panicked")?;
-    done.with_context(|| format!("stop {name}"))
+    let (name, done) = ended.context("a cluster component panicked")?;
+    done.with_context(|| format!("failed to stop {name}"))
 }
 
 /// An audit log with its archive and its key in the data folder.
 fn audit(folder: &Path) -> Result<AuditOptions> {
-    let archive = part_folder(folder, "audit")?.canonicalize().context("find the archive's folder")?;
+    let archive =
+        part_folder(folder, "audit")?.canonicalize().context("failed to resolve the audit archive directory")?;
     let escaped = |byte: &u8| {
         if byte.is_ascii_alphanumeric() || *byte == b'/' { char::from(*byte).into() } else { format!("%{byte:02X}") }
     };
@@ -205,7 +206,8 @@ fn audit(folder: &Path) -> Result<AuditOptions> {
 
 fn part_folder(parent: &Path, name: &str) -> Result<std::path::PathBuf> {
     let folder = parent.join(name);
-    std::fs::create_dir_all(&folder).with_context(|| format!("create the data folder {}", folder.display()))?;
+    std::fs::create_dir_all(&folder)
+        .with_context(|| format!("failed to create data directory {}", folder.display()))?;
     Ok(folder)
 }
 

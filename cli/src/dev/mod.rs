@@ -32,25 +32,25 @@ const READY_LIMIT: Duration = Duration::from_secs(60);
 /// Flags of `dnc dev`.
 #[derive(clap::Args)]
 pub struct Flags {
-    /// Folder for everything that the cluster keeps.
+    /// Data directory.
     #[arg(long, value_name = "DIR", env = "DNC_DATA_DIR", default_value = "./data")]
     data_dir: PathBuf,
-    /// Address for gRPC.
+    /// Listen address for gRPC.
     #[arg(long, value_name = "ADDRESS", env = "DNC_GRPC_LISTEN", default_value = "127.0.0.1:7400")]
     grpc_listen: String,
-    /// Address for REST and metrics.
+    /// Listen address for REST, the web console and metrics.
     #[arg(long, value_name = "ADDRESS", env = "DNC_HTTP_LISTEN", default_value = "127.0.0.1:7480")]
     http_listen: String,
-    /// How log lines look. Warnings are logged, or what DNC_LOG says.
+    /// Log format. By default, only warnings and errors are logged; set DNC_LOG to change that.
     #[arg(long, value_enum, env = "DNC_LOG_FORMAT", default_value_t = LogFormat::Text)]
     log_format: LogFormat,
-    /// Where traces go, such as http://localhost:4317. Nowhere unless given.
+    /// OTLP endpoint for traces, such as http://localhost:4317. By default, traces are not exported.
     #[arg(long, value_name = "URL", env = "DNC_OTLP_ENDPOINT", default_value = "")]
     otlp_endpoint: String,
-    /// Start although others than this machine reach it, without TLS and without keys.
+    /// Allow listening on a non-loopback address, without TLS or API keys.
     #[arg(long, env = "DNC_INSECURE")]
     insecure: bool,
-    /// Keep no audit log. Where one is open already, `dnc audit close` closes it.
+    /// Disable the audit log. If a log is already open, also run `dnc audit close`.
     #[arg(long, env = "DNC_NO_AUDIT")]
     no_audit: bool,
 }

@@ -43,19 +43,19 @@ async fn judge(
         return Ok(None);
     }
     let (open, lacks) = (open.join(" and "), lacks.join(" and no "));
-    let fact = format!("whoever reaches {open} can use this process: it has no {lacks}");
+    let fact = format!("anyone who can reach {open} can use this process: it has no {lacks}");
     if insecure {
         return Ok(Some(format!("{fact}, and `insecure` is set")));
     }
     if goes_on.await {
         return Ok(Some(format!(
-            "{fact}. It starts only because its cluster ran like this before: secure that while it runs (docs/security.md), or say with \
-             `insecure = true` that this is meant"
+            "{fact}. It starts only because its cluster already ran this way. Secure the running cluster \
+             (docs/security.md), or set `insecure = true` if this is intended"
         )));
     }
     bail!(
-        "{fact}. Give it what it lacks (docs/security.md), or say that this is meant: --insecure, DNC_INSECURE=true, or \
-         `insecure = true` in the configuration file"
+        "{fact}. Secure it (docs/security.md) or, if this is intended, set --insecure, \
+         DNC_INSECURE=true, or `insecure = true` in the configuration file"
     )
 }
 
@@ -88,7 +88,7 @@ impl History {
         match File::create(&self.mark).and_then(|mark| mark.sync_all()).and_then(|()| File::open(folder)?.sync_all()) {
             // A server starts on a full disk.
             Err(error) if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) => Ok(()),
-            made => made.with_context(|| format!("write {}", self.mark.display())),
+            made => made.with_context(|| format!("failed to write {}", self.mark.display())),
         }
     }
 }

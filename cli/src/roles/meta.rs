@@ -22,31 +22,31 @@ pub struct Flags {
     #[command(flatten)]
     #[serde(flatten)]
     common: Common,
-    /// This voter's id, one of those in --voters. Unless given, the voter whose host there begins with this machine's name.
+    /// This voter's ID in --voters (default: the voter whose host name, without its domain, is this machine's name).
     #[arg(long)]
     id: Option<u64>,
-    /// Folder for everything that it keeps.
+    /// Data directory.
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// Address for nodes, routers and the other voters.
+    /// Listen address for requests from nodes, routers and other voters.
     #[arg(long, value_name = "ADDRESS")]
     listen: Option<String>,
-    /// Address for the other voters' Raft.
+    /// Listen address for Raft traffic from other voters.
     #[arg(long, value_name = "ADDRESS")]
     raft_listen: Option<String>,
-    /// Address for /metrics, /healthz and /readyz.
+    /// Listen address for /metrics, /healthz and /readyz.
     #[arg(long, value_name = "ADDRESS")]
     http_listen: Option<String>,
-    /// All voters, this one included: id=service/raft, each host:port.
+    /// All voters, including this one, as id=service/raft. Both addresses are host:port.
     #[arg(long, value_name = "VOTERS", value_delimiter = ',')]
     voters: Option<Vec<String>>,
-    /// Shards of a new cluster, fixed for good.
+    /// Number of shards in a new cluster. It cannot be changed later.
     #[arg(long, value_name = "N")]
     shards: Option<u32>,
-    /// Replicas of each shard of a new cluster.
+    /// Number of replicas per shard in a new cluster.
     #[arg(long, value_name = "N")]
     replication: Option<u32>,
-    /// Nodes of a new cluster that must have joined before shards are placed.
+    /// Number of nodes that must join a new cluster before its shards are placed.
     #[arg(long, value_name = "N")]
     initial_nodes: Option<u32>,
 }
@@ -83,7 +83,10 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
         warn!("{exposed}");
     }
     let tls = identity.settle().await;
-    info!(voter = options.id, service = %service.address, raft = %raft.address, http = %http.address, "meta voter starts");
+    info!(
+        voter = options.id, service = %service.address, raft = %raft.address, http = %http.address,
+        "starting meta voter"
+    );
 
     let listeners = dnc_meta::Listeners { service: service.listener, raft: raft.listener, tls, issuer };
     let disk = Disk::default();

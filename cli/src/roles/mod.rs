@@ -29,19 +29,19 @@ use crate::{admin, shutdown};
 /// Flags that every server takes.
 #[derive(clap::Args, Serialize)]
 pub struct Common {
-    /// Configuration file (TOML). Variables (DNC_...) override it, flags override both.
+    /// Configuration file (TOML). Environment variables (DNC_...) override it, and flags override both.
     #[arg(long, value_name = "FILE", env = "DNC_CONFIG")]
     #[serde(skip)]
     config: Option<PathBuf>,
-    /// How log lines look. What is logged is set by DNC_LOG (level or target=level, with commas).
+    /// Log format. Set the log level with DNC_LOG: a comma-separated list of `level` or `target=level`.
     #[arg(long, value_enum)]
     log_format: Option<LogFormat>,
-    /// Where traces go, such as http://localhost:4317. Nowhere unless given.
+    /// OTLP endpoint for traces, such as http://localhost:4317. By default, traces are not exported.
     #[arg(long, value_name = "URL")]
     otlp_endpoint: Option<String>,
     #[command(flatten)]
     tls: tls::TlsFlags,
-    /// Start although others than this machine reach the process, and it has no TLS, or asks callers for no key.
+    /// Allow listening on a non-loopback address without TLS or, for a router, without authentication.
     #[arg(long)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     insecure: bool,
@@ -87,7 +87,7 @@ fn require(there: bool, setting: Setting) -> Result<()> {
 /// What a voter or a node cannot do although it is ready, in words, while its disk is not well.
 fn takes_no_writes(disk: &Disk) -> impl Fn() -> Option<String> + Clone + Send + Sync + use<> {
     let disk = disk.clone();
-    move || disk.ailment().map(|why| format!("it takes no writes and leads nothing: {why}"))
+    move || disk.ailment().map(|why| format!("it accepts no writes and cannot be a leader: {why}"))
 }
 
 /// Runs a server's work until it ends or a signal ends it. Work that fails is logged here, once.
@@ -99,7 +99,7 @@ pub async fn serve(telemetry: Telemetry, stop: &CancellationToken, work: impl Fu
             ExitCode::SUCCESS
         }
         Err(error) => {
-            error!(error = format!("{error:#}"), "stopped by an error");
+            error!(error = format!("{error:#}"), "stopped with an error");
             ExitCode::FAILURE
         }
     };

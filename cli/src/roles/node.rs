@@ -24,25 +24,25 @@ pub struct Flags {
     #[command(flatten)]
     #[serde(flatten)]
     common: Common,
-    /// Folder for everything that it keeps.
+    /// Data directory.
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// Address for routers.
+    /// Listen address for requests from routers.
     #[arg(long, value_name = "ADDRESS")]
     listen: Option<String>,
-    /// Address for the other replicas of its shards.
+    /// Listen address for Raft traffic from other nodes.
     #[arg(long, value_name = "ADDRESS")]
     raft_listen: Option<String>,
-    /// Address for /metrics, /healthz and /readyz.
+    /// Listen address for /metrics, /healthz and /readyz.
     #[arg(long, value_name = "ADDRESS")]
     http_listen: Option<String>,
-    /// host:port at which routers reach it. The address that it listens on unless given.
+    /// Address (host:port) that routers use to reach this node (default: the --listen address).
     #[arg(long, value_name = "ADDRESS")]
     advertise: Option<String>,
-    /// host:port at which the other replicas reach it. The address that Raft listens on unless given.
+    /// Address (host:port) that other nodes use to reach this node (default: the --raft-listen address).
     #[arg(long, value_name = "ADDRESS")]
     advertise_raft: Option<String>,
-    /// Failure zone: the replicas of a shard are spread over zones.
+    /// Failure zone. The replicas of a shard are spread across zones.
     #[arg(long)]
     zone: Option<String>,
     /// Service addresses of the meta voters.
@@ -78,7 +78,10 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
     if let Some(exposed) = exposed {
         warn!("{exposed}");
     }
-    info!(service = %service.address, raft = %raft.address, http = %http.address, advertise = options.advertise, "node starts");
+    info!(
+        service = %service.address, raft = %raft.address, http = %http.address, advertise = options.advertise,
+        "starting node"
+    );
 
     let disk = Disk::default();
     let cannot = takes_no_writes(&disk);

@@ -23,22 +23,23 @@ pub struct Flags {
     #[command(flatten)]
     #[serde(flatten)]
     common: Common,
-    /// Address for gRPC.
+    /// Listen address for gRPC.
     #[arg(long, value_name = "ADDRESS")]
     grpc_listen: Option<String>,
-    /// Address for REST, /metrics, /healthz and /readyz.
+    /// Listen address for REST, /metrics, /healthz and /readyz.
     #[arg(long, value_name = "ADDRESS")]
     http_listen: Option<String>,
-    /// Address for /metrics, /healthz and /readyz alone, always in the clear and without a key: for Prometheus and probes.
+    /// Separate listen address for /metrics, /healthz and /readyz, for Prometheus and probes. Always plaintext and
+    /// unauthenticated.
     #[arg(long, value_name = "ADDRESS")]
     metrics_listen: Option<String>,
     /// Service addresses of the meta voters.
     #[arg(long, value_name = "ADDRESSES", value_delimiter = ',')]
     meta: Option<Vec<String>>,
-    /// Service addresses of nodes that can tell the catalog while no meta voter can.
+    /// Service addresses of nodes that provide the cluster metadata while no meta voter is available.
     #[arg(long, value_name = "ADDRESSES", value_delimiter = ',')]
     nodes: Option<Vec<String>>,
-    /// Folder for the files of an import while it lasts.
+    /// Directory for temporary files during an import.
     #[arg(long, value_name = "DIR")]
     spool_dir: Option<PathBuf>,
 }
@@ -92,9 +93,9 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
         warn!("{exposed}");
     }
     if options.authentication == AuthenticationMode::Observed {
-        warn!("authentication is `observed`: whoever has no API key is answered as an admin, and can make keys");
+        warn!("authentication is `observed`: any client without an API key has admin access and can create keys");
     }
-    info!(grpc = %grpc.address, http = %http.address, "router starts");
+    info!(grpc = %grpc.address, http = %http.address, "starting router");
 
     let (ready, is_ready) = watch::channel(false);
     let router = async {

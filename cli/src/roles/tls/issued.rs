@@ -61,7 +61,7 @@ impl Issued {
 
     fn open(pem: String, ca: PathBuf, mode: Mode, roles: &'static [Role], by: By) -> Result<Issued> {
         let source = Source::issued(pem, ca);
-        let tls = Tls::open(source.clone(), mode, roles).context("take the certificate that was issued into use")?;
+        let tls = Tls::open(source.clone(), mode, roles).context("failed to load the issued certificate")?;
         Ok(Issued { tls, source, by })
     }
 
@@ -69,12 +69,12 @@ impl Issued {
     pub async fn keep_renewed(self) {
         metrics::describe_gauge!(
             "dnc_certificate_renewal_failing",
-            "1 while the certificate of this process should be renewed and is not, else 0"
+            "1 if renewal of this process's certificate is failing, otherwise 0"
         );
         let failing = metrics::gauge!("dnc_certificate_renewal_failing");
         metrics::describe_gauge!(
             "dnc_certificate_of_first_ca",
-            "1 if the first CA in tls.ca has signed the certificate that was issued to this process, else 0"
+            "1 if this process's issued certificate is signed by the first CA in tls.ca, otherwise 0"
         );
         let of_first_ca = metrics::gauge!("dnc_certificate_of_first_ca");
         failing.set(0.0);
@@ -95,19 +95,20 @@ impl Issued {
             }
             if !is_of_first_ca && backoff.peek() > PAUSE {
                 warn!(
-                    "the first CA in tls.ca has not signed the certificate of this process: put the voters' issuer_cert first there"
+                    "this process's certificate is not signed by the first CA in tls.ca; put the voters' \
+                     issuer_cert first in that file"
                 );
             }
             match self.by.next(&self.tls).await {
                 Ok(pem) => {
                     self.source.replace(pem);
                     failing.set(0.0);
-                    info!("the certificate of this process is renewed");
+                    info!("certificate renewed");
                     share = rand::random_range(SHARE);
                 }
                 Err(why) => {
                     failing.set(1.0);
-                    warn!("the certificate of this process is not renewed yet: {why:#}");
+                    warn!("failed to renew the certificate, will retry: {why:#}");
                 }
             }
             next_try = Instant::now() + backoff.next_delay();
@@ -140,6 +141,6 @@ impl By {
 impl OwnCa {
     /// Blocks.
     fn make(&self) -> Result<String> {
-        Ok(self.issuer.for_voter(&self.name, &self.hosts).context("make the certificate of this voter")?.pem())
+        Ok(self.issuer.for_voter(&self.name, &self.hosts).context("failed to issue this voter's certificate")?.pem())
     }
 }

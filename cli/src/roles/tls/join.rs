@@ -63,9 +63,12 @@ enum Shown<'a> {
 impl Member {
     /// Finds what would have it wait for ever. Blocks.
     pub fn check(&self) -> Result<()> {
-        ensure!(!self.ca.as_os_str().is_empty(), "to join by tls.join_token, the CA of the voters is needed: tls.ca");
+        ensure!(
+            !self.ca.as_os_str().is_empty(),
+            "tls.join_token requires tls.ca, the CA certificate of the meta voters"
+        );
         Certificate::read_all(files::read(&self.ca)?.as_bytes())
-            .with_context(|| format!("read {}", self.ca.display()))?;
+            .with_context(|| format!("failed to read {}", self.ca.display()))?;
         self.token()?;
         Ok(())
     }
@@ -92,13 +95,13 @@ impl Member {
         loop {
             let why = match self.ask().await.and_then(|pem| self.take(pem)) {
                 Ok(issued) => {
-                    info!(hosts = ?self.hosts, "this {} has joined: a voter has issued its certificate", self.role());
+                    info!(hosts = ?self.hosts, "this {} has joined: a voter issued its certificate", self.role());
                     return issued;
                 }
                 Err(why) => why,
             };
             if told.is_none_or(|at| at.elapsed() >= REMIND) {
-                warn!("this {} waits for a meta voter to issue its certificate: {why:#}", self.role());
+                warn!("this {} is waiting for a meta voter to issue its certificate: {why:#}", self.role());
                 told = Some(Instant::now());
             }
             sleep(backoff.next_delay()).await;
@@ -109,7 +112,9 @@ impl Member {
     pub async fn renew(&self, present: &Tls) -> Result<String> {
         let pem = match self.certified(&Shown::Certificate(present)).await {
             Ok(pem) => pem,
-            Err(why) => self.ask().await.with_context(|| format!("{why:#}; and by the join token"))?,
+            Err(why) => {
+                self.ask().await.with_context(|| format!("{why:#}; renewal with the join token also failed"))?
+            }
         };
         self.take(pem.clone())?;
         Ok(pem)
@@ -122,14 +127,15 @@ impl Member {
             // In the place of a good one it would cut this process off.
             ensure!(
                 is_good_now(&own),
-                "a voter has issued {own:?}, which is not good now: one of both clocks is wrong"
+                "a voter issued {own:?}, which is not valid at this time; check the clocks of this machine \
+                 and the voters"
             );
         }
         if let Some(path) = &self.kept
             && let Err(why) = files::replace(path, &pem, files::SECRET)
         {
             // Without it the process only has to join again when it starts.
-            warn!("the certificate of this process is not kept: {why:#}");
+            warn!("failed to save the certificate: {why:#}");
         }
         Ok(issued)
     }
@@ -149,7 +155,7 @@ impl Member {
             match timeout(ANSWER, self.ask_one(address, request.csr().to_vec(), shown)).await {
                 Ok(Ok(issued)) => return Ok(request.answered(issued.into_inner().certificate).pem()),
                 Ok(Err(status)) => refused.push(format!("{address}: {}", cause(&status))),
-                Err(_) => refused.push(format!("{address}: no answer in time")),
+                Err(_) => refused.push(format!("{address}: timed out")),
             }
         }
         bail!("{}", refused.join("; "))
@@ -178,7 +184,7 @@ impl Member {
 
     fn token(&self) -> Result<String> {
         let token = files::read(&self.token)?.trim().to_owned();
-        ensure!(!token.is_empty(), "{} holds no join token", self.token.display());
+        ensure!(!token.is_empty(), "{} contains no join token", self.token.display());
         Ok(token)
     }
 

@@ -22,15 +22,16 @@ const PAUSE: Duration = Duration::from_secs(5);
 /// Flags for the section `tls` of the settings.
 #[derive(clap::Args, Serialize)]
 pub struct TlsFlags {
-    /// This process's certificate. With it, --tls-key and --tls-ca nothing goes in the clear, and processes know each other.
+    /// Certificate of this process. Together with --tls-key and --tls-ca, it enables TLS for clients and mTLS between
+    /// processes.
     #[arg(long = "tls-cert", value_name = "FILE")]
     #[serde(skip_serializing_if = "Option::is_none")]
     cert: Option<PathBuf>,
-    /// The private key of the certificate.
+    /// Private key of the certificate.
     #[arg(long = "tls-key", value_name = "FILE")]
     #[serde(skip_serializing_if = "Option::is_none")]
     key: Option<PathBuf>,
-    /// The certificates of the CAs that are trusted.
+    /// Certificates of the trusted CAs.
     #[arg(long = "tls-ca", value_name = "FILE")]
     #[serde(skip_serializing_if = "Option::is_none")]
     ca: Option<PathBuf>,
@@ -90,7 +91,7 @@ impl Identity {
 /// Takes what has changed into use from here on, and shows how long it is good: who renews a certificate is in its label.
 fn keep(tls: &Tls, own: &'static str) {
     if tls.permits_clear() {
-        warn!("tls.mode is `permitted`: whoever speaks in the clear is believed, as in a cluster without TLS");
+        warn!("tls.mode is `permitted`: plaintext connections are trusted, as in a cluster without TLS");
     }
     if tls.is_on() {
         let fresh = tls.clone();
@@ -103,7 +104,7 @@ fn keep(tls: &Tls, own: &'static str) {
 async fn show(tls: Tls, label: &'static str) {
     metrics::describe_gauge!(
         "dnc_certificate_expires_seconds",
-        "time until a certificate that this process uses is no good any more; below 0 since then"
+        "seconds until a certificate that this process uses expires; negative after it has expired"
     );
     let mut shown = Vec::new();
     loop {

@@ -88,7 +88,7 @@ impl Settings {
         let token = given(self.join_token.as_ref()).filter(|_| !self.has_own_files());
         let Some(token) = token else { return Ok(Identity::Files(self.files(roles)?)) };
         if voters.is_empty() {
-            bail!("to join by tls.join_token, the addresses of the meta voters are needed: `meta`");
+            bail!("tls.join_token requires `meta`, the addresses of the meta voters");
         }
         let hosts = self.hosts(addresses);
         let name = addresses.first().filter(|address| !is_everywhere(dnc_tls::host(address)));
@@ -113,19 +113,19 @@ impl Settings {
 
     fn files(&self, roles: &'static [Role]) -> Result<Tls> {
         let files = Files { cert: self.cert.clone(), key: self.key.clone(), ca: self.ca.clone() };
-        Tls::open(files.into(), self.mode, roles).context("read who this process is")
+        Tls::open(files.into(), self.mode, roles).context("failed to load this process's TLS certificate")
     }
 
     fn issuer(&self) -> Result<Option<Issuer>> {
         let (cert, key) = match (given(self.issuer_cert.as_ref()), given(self.issuer_key.as_ref())) {
             (None, None) => return Ok(None),
             (Some(cert), Some(key)) => (cert.to_owned(), key.to_owned()),
-            _ => bail!("tls.issuer_cert and tls.issuer_key are both needed, or neither"),
+            _ => bail!("tls.issuer_cert and tls.issuer_key must be set together"),
         };
         let join_tokens = self.join_tokens.clone().unwrap_or_default();
         let valid = DAY * self.issue_days.unwrap_or_default().max(1);
         let issuer = Issuer { cert, key, join_tokens, valid };
-        issuer.check().context("issue certificates to others")?;
+        issuer.check().context("cannot issue certificates with tls.issuer_cert, tls.issuer_key and tls.join_tokens")?;
         Ok(Some(issuer))
     }
 
