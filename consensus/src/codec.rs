@@ -21,19 +21,19 @@ const VERSION: u8 = 2;
 #[derive(Debug, thiserror::Error)]
 pub enum CodecError {
     /// There is nothing, or nothing that any release has written.
-    #[error("the bytes do not begin with the version of an encoding")]
+    #[error("the data does not start with an encoding version")]
     Unversioned,
     /// Not damage: this program is too old for it.
-    #[error("written by a newer release, in encoding version {0}: this release reads up to version {VERSION}")]
+    #[error("written by a newer release, in encoding version {0}: this release supports up to version {VERSION}")]
     Newer(u8),
     /// Written by release 0.1, and the bytes do not fit the type.
-    #[error("decode a value of release 0.1")]
+    #[error("failed to decode a value written by release 0.1")]
     First(#[source] bincode::error::DecodeError),
     /// Written by release 0.1, and bytes are left over after the value.
-    #[error("{0} bytes are left over after the value")]
+    #[error("{0} trailing bytes after the value")]
     Trailing(usize),
     /// The bytes are no message of the type.
-    #[error("decode a message")]
+    #[error("failed to decode a message")]
     Malformed(#[from] prost::DecodeError),
     /// The message does not say all that it must.
     #[error(transparent)]

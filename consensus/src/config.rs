@@ -144,19 +144,22 @@ impl HostOptions {
     pub(crate) fn validate(&self) -> Result<(), HostError> {
         let refuse = |reason: &str| Err(HostError::Options(reason.to_owned()));
         if self.worker_threads == 0 {
-            return refuse("worker_threads is 0");
+            return refuse("worker_threads must be at least 1");
         }
         if self.heartbeat_ms == 0 || self.heartbeat_ms * 2 > self.election_ms_min {
-            return refuse("heartbeat_ms is 0 or more than half of election_ms_min");
+            return refuse("heartbeat_ms must be at least 1 and at most half of election_ms_min");
         }
         if self.election_ms_min >= self.election_ms_max {
-            return refuse("election_ms_min is not below election_ms_max");
+            return refuse("election_ms_min must be less than election_ms_max");
         }
         if self.election_ms_max < self.owed_ms {
-            return refuse(&format!("election_ms_max is below {} ms, on which leaders rely", self.owed_ms));
+            return refuse(&format!(
+                "election_ms_max must be at least {} ms, because leader leases depend on it",
+                self.owed_ms
+            ));
         }
         if self.lease_ms < self.election_ms_max {
-            return refuse("lease_ms is below election_ms_max, the lease that a follower owes");
+            return refuse("lease_ms must be at least election_ms_max, the lease that a follower has to honor");
         }
         if self.append_inflight_max == 0
             || self.append_entries_max == 0
@@ -170,7 +173,7 @@ impl HostOptions {
             || self.snapshot_install_ms == 0
             || self.keepalive_ms == 0
         {
-            return refuse("a limit is 0");
+            return refuse("limits and timeouts must be at least 1");
         }
         Ok(())
     }

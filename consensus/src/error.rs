@@ -13,7 +13,7 @@ pub enum StoreError {
     /// torn end of its write-ahead log (see [`Self::is_damage`]). A damaged store must not be
     /// repaired in place, because it may have forgotten what it acknowledged: its node comes back
     /// empty under a new id.
-    #[error("open the store at {path}")]
+    #[error("failed to open the store at {path}")]
     Open {
         /// The folder of the store.
         path: PathBuf,
@@ -22,7 +22,7 @@ pub enum StoreError {
         source: rocksdb::Error,
     },
     /// Its write-ahead log cannot be read.
-    #[error("read the write-ahead log of the store at {path}")]
+    #[error("failed to read the write-ahead log of the store at {path}")]
     Log {
         /// The folder of the store.
         path: PathBuf,
@@ -31,7 +31,10 @@ pub enum StoreError {
         source: std::io::Error,
     },
     /// Written by a newer release than this one. Nothing in it was changed.
-    #[error("the store at {path} was written by a newer release: it has format {found}, this one reads up to {newest}")]
+    #[error(
+        "the store at {path} was written by a newer release: it has format {found}, but this release supports up \
+         to {newest}"
+    )]
     Newer {
         /// The folder of the store.
         path: PathBuf,
@@ -41,7 +44,7 @@ pub enum StoreError {
         newest: u32,
     },
     /// It has a format, but none that any release has written.
-    #[error("the store at {path} has format {found:?}, which is none of this program's")]
+    #[error("the store at {path} has unknown format {found:?}")]
     Format {
         /// The folder of the store.
         path: PathBuf,
@@ -49,17 +52,17 @@ pub enum StoreError {
         found: String,
     },
     /// A read failed.
-    #[error("read the store")]
+    #[error("failed to read from the store")]
     Read(#[source] rocksdb::Error),
     /// A write failed.
-    #[error("write the store")]
+    #[error("failed to write to the store")]
     Write(#[source] rocksdb::Error),
     /// An earlier write or fsync failed. What the kernel still holds cannot be known after that, so nothing
     /// is acknowledged until the store is opened anew.
-    #[error("the disk failed earlier, the store takes no writes until it is opened anew: {0}")]
+    #[error("the store rejects writes until it is reopened, because of an earlier disk failure: {0}")]
     SyncFailed(String),
     /// A record cannot be read.
-    #[error("decode {what}")]
+    #[error("failed to decode {what}")]
     Decode {
         /// Which record.
         what: &'static str,
@@ -68,13 +71,13 @@ pub enum StoreError {
         source: CodecError,
     },
     /// Two records contradict each other.
-    #[error("damaged store: {0}")]
+    #[error("corrupt store: {0}")]
     Damaged(String),
     /// The store's own thread is gone.
     #[error("the store is closed")]
     Closed,
     /// A thread that worked on the store panicked or was stopped.
-    #[error("a task on the store did not finish")]
+    #[error("a store task did not finish")]
     Interrupted,
 }
 
@@ -125,25 +128,25 @@ pub struct MachineError(Box<dyn std::error::Error + Send + Sync>);
 #[derive(Debug, thiserror::Error)]
 pub enum HostError {
     /// The options contradict each other.
-    #[error("host options: {0}")]
+    #[error("invalid Raft settings: {0}")]
     Options(String),
     /// The Raft runtime's threads could not be started.
-    #[error("start the raft runtime")]
+    #[error("failed to start the Raft runtime")]
     Runtime(#[source] std::io::Error),
     /// The listener cannot be served.
-    #[error("serve the raft listener")]
+    #[error("the Raft listener failed")]
     Serve(#[source] Box<dyn std::error::Error + Send + Sync>),
     /// The group runs already.
-    #[error("group {0} runs already")]
+    #[error("group {0} is already running")]
     Running(GroupId),
     /// The group does not run here.
-    #[error("group {0} does not run here")]
+    #[error("group {0} is not running in this process")]
     Unknown(GroupId),
     /// The group is neither here nor gone yet.
     #[error("group {0} is starting, stopping or being discarded")]
     Busy(GroupId),
     /// The store failed while the group was started or discarded.
-    #[error("start or discard group {group}")]
+    #[error("failed to start or discard group {group}")]
     Store {
         /// The group.
         group: GroupId,
@@ -152,10 +155,10 @@ pub enum HostError {
         source: StoreError,
     },
     /// The replica cannot go on as the generation of its group that it should be of.
-    #[error("bring a replica to its group's generation")]
+    #[error("failed to bring a replica to its group's generation")]
     Recover(#[source] RecoverError),
     /// The machine failed while the group started.
-    #[error("start group {group}")]
+    #[error("failed to start group {group}")]
     Machine {
         /// The group.
         group: GroupId,
@@ -164,7 +167,7 @@ pub enum HostError {
         source: MachineError,
     },
     /// Raft refused the stored state.
-    #[error("start group {group}: {reason}")]
+    #[error("failed to start group {group}: {reason}")]
     Raft {
         /// The group.
         group: GroupId,
@@ -172,7 +175,7 @@ pub enum HostError {
         reason: String,
     },
     /// The host was shut down.
-    #[error("the host is shut down")]
+    #[error("the Raft host is shut down")]
     Stopped,
 }
 
@@ -180,13 +183,13 @@ pub enum HostError {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum WriteError {
     /// Surely not written. Ask the leader, if one is known.
-    #[error("not the leader, it is {leader:?}")]
+    #[error("not the leader (known leader: {leader:?})")]
     NotLeader {
         /// Who leads, as far as this replica knows.
         leader: Option<NodeId>,
     },
     /// Surely not written.
-    #[error("the command has {size} bytes, at most {limit} are allowed")]
+    #[error("the command has {size} bytes, but the limit is {limit}")]
     TooLarge {
         /// Bytes of the command.
         size: usize,
@@ -200,7 +203,7 @@ pub enum WriteError {
     #[error("the replica has stopped")]
     Stopped,
     /// Surely not written: nothing new is to be written here for now, see [`Hold`](crate::Hold).
-    #[error("takes no writes now: {0}")]
+    #[error("not accepting writes: {0}")]
     Held(String),
 }
 
@@ -208,13 +211,13 @@ pub enum WriteError {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
     /// Only a leader can tell. Ask it, if one is known.
-    #[error("not the leader, it is {leader:?}")]
+    #[error("not the leader (known leader: {leader:?})")]
     NotLeader {
         /// Who leads, as far as this replica knows.
         leader: Option<NodeId>,
     },
     /// No majority confirmed the leader.
-    #[error("no majority confirmed the leader: {0}")]
+    #[error("no quorum confirmed the leader: {0}")]
     NoMajority(String),
     /// The limit passed.
     #[error("timed out")]
@@ -228,13 +231,13 @@ pub enum ReadError {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum GroupError {
     /// Only the leader can do this. Ask it, if one is known.
-    #[error("not the leader, it is {leader:?}")]
+    #[error("not the leader (known leader: {leader:?})")]
     NotLeader {
         /// Who leads, as far as this replica knows.
         leader: Option<NodeId>,
     },
     /// The newest membership is not the one that the caller saw.
-    #[error("the membership has changed since: expected the one at {expected:?}, it is at {found:?}")]
+    #[error("the membership has changed: expected the one at {expected:?}, but found one at {found:?}")]
     MembershipChanged {
         /// Where the caller saw the newest membership.
         expected: Option<LogPosition>,
@@ -242,7 +245,7 @@ pub enum GroupError {
         found: Option<LogPosition>,
     },
     /// Raft's rules do not allow it now.
-    #[error("refused: {0}")]
+    #[error("rejected: {0}")]
     Refused(String),
     /// The outcome is unknown.
     #[error("the outcome is unknown: {0}")]

@@ -290,7 +290,7 @@ impl Group {
                 Err(WriteError::NotLeader { leader: to.leader_id })
             }
             Ok(Err(error)) => Err(WriteError::Unknown(error.to_string())),
-            Err(_) => Err(WriteError::Unknown(format!("no majority within {limit:?}"))),
+            Err(_) => Err(WriteError::Unknown(format!("no quorum within {limit:?}"))),
         }
     }
 
@@ -398,7 +398,7 @@ impl Group {
     /// Stops the replica: when this returns, nothing is written or applied any more. Its data stays.
     pub(crate) async fn stop(&self) {
         if let Err(error) = self.inner.raft.shutdown().await {
-            tracing::error!(group = %self.id(), %error, "the replica did not stop in order");
+            tracing::error!(group = %self.id(), %error, "replica did not stop cleanly");
         }
         // Raft does not wait for its applying task, which may have commands before it yet.
         let mut applier = self.inner.applier.lock().await;

@@ -27,13 +27,13 @@ impl Host {
             Ok(done) => {
                 let handed = done.into_iter().filter(|handed| *handed).count();
                 if handed > 0 {
-                    tracing::info!(handed, of = count, took = ?began.elapsed(), "leaderships handed over");
+                    tracing::info!(handed, of = count, took = ?began.elapsed(), "leaderships transferred");
                 } else {
                     // A process with a sick disk tries at each look.
-                    tracing::debug!(of = count, "nobody takes over leaderships");
+                    tracing::debug!(of = count, "no other replica took over a leadership");
                 }
             }
-            Err(_) => tracing::warn!(of = count, "not all leaderships were handed over in time"),
+            Err(_) => tracing::warn!(of = count, "not all leaderships were transferred in time"),
         }
     }
 }

@@ -145,7 +145,7 @@ impl Host {
     /// it must leave out for one lease.
     pub async fn start_group(&self, id: GroupId, machine: Arc<dyn Machine>) -> Result<Group, HostError> {
         if id.0 == u64::MAX {
-            return Err(HostError::Options("a group's id is below u64::MAX".to_owned()));
+            return Err(HostError::Options("a group ID must be less than u64::MAX".to_owned()));
         }
         let Inner { store, pool, groups, handle, .. } = &*self.inner;
         let (store, pool, groups, handle) = (store.clone(), pool.clone(), groups.clone(), handle.clone());
@@ -201,13 +201,13 @@ impl Host {
                     }
                     if alone {
                         let at = store.recover(id, me, generation)?;
-                        tracing::warn!(group = id.0, generation, %at, "the group goes on from this replica alone");
+                        tracing::warn!(group = id.0, generation, %at, "recovering the group from this replica alone");
                         return Ok(());
                     }
                     tracing::warn!(
                         group = id.0,
                         generation,
-                        "the group went on without this replica, which begins with nothing"
+                        "the group was recovered without this replica, which restarts empty"
                     );
                     Ok(store.begin_generation(id, generation)?)
                 });
@@ -288,7 +288,7 @@ fn stop(runtime: Runtime, groups: &Groups, limit: Duration) {
         tokio::time::timeout(limit * 3 / 4, all).await
     });
     if stopped.is_err() {
-        tracing::warn!("some groups did not stop in time, they are cut off");
+        tracing::warn!("some groups did not stop in time; aborting them");
     }
     drop(running);
     groups.clear();
@@ -310,7 +310,7 @@ async fn start_replica(
         // An earlier life in this process may have written what is not on disk yet, and Raft takes what it finds for
         // kept. Where a sync has failed, nothing is promised any more (see `Store::hold`), and only reads go on.
         if store.wal().wait_blocking().is_err() {
-            tracing::warn!(%group, "the replica starts on a disk that has failed: it answers, and promises nothing");
+            tracing::warn!(%group, "replica started on a failed disk; it serves reads but acknowledges no writes");
         }
         let replica = Replica::open(store, group, machine)?;
         let (state_machine, applier) =
@@ -320,7 +320,7 @@ async fn start_replica(
     let (replica, state_machine, applier) = match opened.await {
         Ok(opened) => opened?,
         Err(error) if error.is_panic() => {
-            return Err(HostError::Raft { group, reason: "the machine panicked while it loaded".to_owned() });
+            return Err(HostError::Raft { group, reason: "the state machine panicked while loading".to_owned() });
         }
         Err(_) => return Err(HostError::Stopped),
     };

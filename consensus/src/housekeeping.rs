@@ -32,7 +32,7 @@ pub(crate) async fn run(groups: Arc<Groups>, options: HostOptions) {
             match cut(&group).await {
                 // A follower may be reading what should go: it goes when the log has grown as much again.
                 Ok(()) | Err(GroupError::TimedOut) => {}
-                Err(error) => tracing::warn!(group = %group.id(), %error, "cannot cut a log that has grown large"),
+                Err(error) => tracing::warn!(group = %group.id(), %error, "failed to compact a large Raft log"),
             }
         }
     }

@@ -147,7 +147,7 @@ impl Epochs {
         if !state.cleaned.contains(&group) {
             let left = delete_other_epochs(&self.db, group, epoch)?;
             if left > 0 {
-                tracing::info!(%group, epochs = left, "deleted what an unfinished snapshot had left");
+                tracing::info!(%group, epochs = left, "deleted the leftovers of an unfinished snapshot");
             }
             state.cleaned.insert(group);
         }
@@ -199,7 +199,7 @@ impl Drop for Space {
         }
         if let Err(error) = delete(&self.db, &self.prefix) {
             // Not lost: the next start of the group finds and deletes it.
-            tracing::warn!(group = %self.group, epoch = self.epoch, %error, "cannot delete a left epoch");
+            tracing::warn!(group = %self.group, epoch = self.epoch, %error, "failed to delete an unused state epoch");
         }
     }
 }

@@ -59,7 +59,7 @@ pub(crate) fn read(db: &Db, group: GroupId, from: u64, to: u64, bytes_soft: usiz
             && before.log_id.index + 1 != entry.log_id.index
         {
             let (before, after) = (before.log_id.index, entry.log_id.index);
-            let what = format!("the log of group {group} has nothing between {before} and {after}");
+            let what = format!("the log of group {group} has a gap between entries {before} and {after}");
             return Err(db.contradicts(what));
         }
         bytes += value.len();

@@ -90,7 +90,7 @@ impl<'a> Transition<'a> {
     pub fn put(&mut self, key: &[u8], value: &[u8]) {
         if self.admits() && key.len() + value.len() > PAIR_BYTES_MAX {
             let bytes = key.len() + value.len();
-            self.refused = Some(format!("a pair of {bytes} bytes is over the limit of {PAIR_BYTES_MAX}"));
+            self.refused = Some(format!("a key-value pair of {bytes} bytes exceeds the limit of {PAIR_BYTES_MAX}"));
         }
         self.batch.put_cf(self.state.db().family(Family::Data), self.state.full_key(key), value);
     }
@@ -135,7 +135,7 @@ impl<'a> Transition<'a> {
     /// Writes after the commit could be lost alone in a crash, so they are an error.
     fn admits(&mut self) -> bool {
         if self.committed && self.refused.is_none() {
-            self.refused = Some("the machine wrote after it had committed".to_owned());
+            self.refused = Some("the state machine wrote after it had committed".to_owned());
         }
         self.refused.is_none()
     }

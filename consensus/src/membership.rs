@@ -43,7 +43,11 @@ impl Group {
             && self.is_leader()
             && let Err(error) = self.shed_log(limit / 2).await
         {
-            tracing::debug!(group = %self.id(), %error, "the log is not cut; whoever joins is sent more of it");
+            tracing::debug!(
+                group = %self.id(),
+                %error,
+                "failed to compact the log; the new replica will receive more of it"
+            );
         }
         let raft = self.raft().clone();
         let precondition = Precondition::LastMembershipLogId { last_membership_log_id: expected.map(log_id) };
@@ -54,7 +58,7 @@ impl Group {
             .spawn(async move { raft.change_membership_if(members(change), false, [precondition]).await });
         let changed = tokio::time::timeout(limit, changed)
             .await
-            .map_err(|_| GroupError::Unknown(format!("no majority within {limit:?}")))?
+            .map_err(|_| GroupError::Unknown(format!("no quorum within {limit:?}")))?
             .map_err(|_| GroupError::Stopped)?;
         match changed {
             Ok(response) => Ok(position(&response.log_id)),

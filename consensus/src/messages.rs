@@ -15,7 +15,7 @@ use crate::wire;
 
 /// A message does not say what it cannot do without: its sender is broken, or of another release.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("{message} lacks {what}")]
+#[error("{message} is missing {what}")]
 pub struct MissingField {
     /// The message.
     pub message: &'static str,
@@ -102,7 +102,7 @@ impl TryFrom<wire::PlacedMembership> for StoredMembership {
     type Error = MissingField;
 
     fn try_from(placed: wire::PlacedMembership) -> Result<Self, MissingField> {
-        let membership = required(placed.membership, "a placed membership", "the membership")?;
+        let membership = required(placed.membership, "a stored membership", "the membership")?;
         Ok(Self::new(optional(placed.at), membership))
     }
 }
@@ -125,7 +125,7 @@ pub(crate) fn entry(message: wire::Entry) -> Result<Entry, MissingField> {
         Some(wire::entry::Payload::Blank(_)) => Payload::Blank,
         Some(wire::entry::Payload::Command(command)) => Payload::Normal(Command(command)),
         Some(wire::entry::Payload::Membership(membership)) => Payload::Membership(membership.into()),
-        None => return Err(MissingField { message: ENTRY, what: "a payload that this release knows" }),
+        None => return Err(MissingField { message: ENTRY, what: "a payload that this release supports" }),
     };
     Ok(Entry { log_id: required(message.at, ENTRY, "its position")?, payload })
 }
@@ -148,7 +148,7 @@ impl TryFrom<wire::AppendRequest> for AppendEntriesRequest<Types> {
 
     fn try_from(request: wire::AppendRequest) -> Result<Self, MissingField> {
         Ok(Self {
-            vote: required(request.vote, "an append", "the leader's vote")?,
+            vote: required(request.vote, "an append request", "the leader's vote")?,
             prev_log_id: optional(request.previous),
             entries: request.entries.into_iter().map(entry).collect::<Result<_, _>>()?,
             leader_commit: optional(request.committed),
@@ -177,7 +177,7 @@ impl TryFrom<wire::AppendResponse> for StreamAppendResult<Types> {
             Some(Answer::Accepted(accepted)) => Ok(Ok(optional(accepted.upto))),
             Some(Answer::Conflict(at)) => Ok(Err(StreamAppendError::Conflict(at.into()))),
             Some(Answer::HigherVote(vote)) => Ok(Err(StreamAppendError::HigherVote(vote.into()))),
-            None => Err(MissingField { message: "the answer to an append", what: "what became of it" }),
+            None => Err(MissingField { message: "an append response", what: "its result" }),
         }
     }
 }
@@ -230,7 +230,7 @@ impl TryFrom<wire::HeartbeatResponse> for AppendEntriesResponse<Types> {
             Some(Answer::Agreed(_)) => Ok(Self::Success),
             Some(Answer::Conflict(_)) => Ok(Self::Conflict),
             Some(Answer::HigherVote(vote)) => Ok(Self::HigherVote(vote.into())),
-            None => Err(MissingField { message: "the answer to a heartbeat", what: "whether the log agrees" }),
+            None => Err(MissingField { message: "a heartbeat response", what: "its result" }),
         }
     }
 }
@@ -252,7 +252,7 @@ impl TryFrom<wire::VoteRequest> for VoteRequest<Types> {
 
     fn try_from(request: wire::VoteRequest) -> Result<Self, MissingField> {
         Ok(Self {
-            vote: required(request.vote, "a request for a vote", "the candidate's vote")?,
+            vote: required(request.vote, "a vote request", "the candidate's vote")?,
             last_log_id: optional(request.last),
             leadership_transfer: request.leadership_transfer,
         })
@@ -270,7 +270,7 @@ impl TryFrom<wire::VoteResponse> for VoteResponse<Types> {
 
     fn try_from(response: wire::VoteResponse) -> Result<Self, MissingField> {
         Ok(Self {
-            vote: required(response.vote, "the answer to a request for a vote", "the replica's vote")?,
+            vote: required(response.vote, "a vote response", "the replica's vote")?,
             vote_granted: response.granted,
             last_log_id: optional(response.last),
         })
@@ -291,7 +291,7 @@ impl TryFrom<wire::TransferLeaderRequest> for TransferLeaderRequest<Types> {
     type Error = MissingField;
 
     fn try_from(request: wire::TransferLeaderRequest) -> Result<Self, MissingField> {
-        let from = required(request.from_leader, "the transfer of a leadership", "the leader's vote")?;
+        let from = required(request.from_leader, "a leadership transfer request", "the leader's vote")?;
         Ok(Self::new(from, request.to_node, optional(request.last)))
     }
 }
@@ -317,18 +317,18 @@ impl TryFrom<wire::TransferLeaderResponse> for TransferLeaderResponse<Types> {
 
     fn try_from(response: wire::TransferLeaderResponse) -> Result<Self, MissingField> {
         use wire::transfer_leader_response::Answer;
-        const ANSWER: &str = "the answer to the transfer of a leadership";
+        const ANSWER: &str = "a leadership transfer response";
         match response.answer {
             Some(Answer::Standing(_)) => Ok(Ok(())),
             Some(Answer::VoteChanged(votes)) => Ok(Err(TransferLeaderError::VoteChanged {
-                expected: required(votes.expected, ANSWER, "the vote that was expected")?,
-                actual: required(votes.actual, ANSWER, "the vote that was found")?,
+                expected: required(votes.expected, ANSWER, "the expected vote")?,
+                actual: required(votes.actual, ANSWER, "the actual vote")?,
             })),
             Some(Answer::LogBehind(ends)) => Ok(Err(TransferLeaderError::LogNotFlushed {
                 expected: optional(ends.expected),
                 actual: optional(ends.actual),
             })),
-            None => Err(MissingField { message: ANSWER, what: "what became of it" }),
+            None => Err(MissingField { message: ANSWER, what: "its result" }),
         }
     }
 }
@@ -349,7 +349,7 @@ impl TryFrom<wire::SnapshotHeader> for (Vote, SnapshotMeta) {
     type Error = MissingField;
 
     fn try_from(header: wire::SnapshotHeader) -> Result<Self, MissingField> {
-        const HEADER: &str = "the header of a snapshot";
+        const HEADER: &str = "a snapshot header";
         let membership: wire::PlacedMembership = required(header.membership, HEADER, "the membership")?;
         let meta = SnapshotMeta { last_log_id: optional(header.last), last_membership: membership.try_into()? };
         Ok((required(header.vote, HEADER, "the leader's vote")?, meta))
@@ -366,7 +366,7 @@ impl TryFrom<wire::InstallSnapshotResponse> for SnapshotResponse<Types> {
     type Error = MissingField;
 
     fn try_from(response: wire::InstallSnapshotResponse) -> Result<Self, MissingField> {
-        Ok(Self::new(required(response.vote, "the answer to a snapshot", "the replica's vote")?))
+        Ok(Self::new(required(response.vote, "a snapshot response", "the replica's vote")?))
     }
 }
 
@@ -381,7 +381,7 @@ mod tests {
         // A vote for node 1 in term 7, as it stood in field 1.
         let sent = [0x0a, 7, 1, 7, 1, 1, 0, 0, 0];
         let vote = VoteRequest::try_from(wire::VoteRequest::decode(&sent[..]).expect("a message"));
-        assert_eq!(vote.expect_err("refused").to_string(), "a request for a vote lacks the candidate's vote");
+        assert_eq!(vote.expect_err("refused").to_string(), "a vote request is missing the candidate's vote");
         assert!(AppendEntriesRequest::try_from(wire::AppendRequest::decode(&sent[..]).expect("a message")).is_err());
         assert!(AppendEntriesRequest::try_from(wire::HeartbeatRequest::decode(&sent[..]).expect("a message")).is_err());
         let transfer = wire::TransferLeaderRequest::decode(&sent[..]).expect("a message");

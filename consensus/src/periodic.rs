@@ -37,7 +37,7 @@ impl Drop for Periodic {
         if let Some(thread) = self.thread.take()
             && thread.join().is_err()
         {
-            tracing::error!("a thread that looks after the store had panicked");
+            tracing::error!("a store maintenance thread panicked");
         }
     }
 }

@@ -54,11 +54,11 @@ impl Stored for Vote {
     }
 
     fn from_message(message: wire::VoteRecord) -> Result<Self, MissingField> {
-        required(message.vote, "the record of a vote", "the vote")
+        required(message.vote, "a vote record", "the vote")
     }
 
     fn from_first(first::Vote { term, voted_for, committed }: first::Vote) -> Result<Self, MissingField> {
-        required(voted_for.map(|node| wire::Vote { term, node, committed }), "the record of a vote", "the node")
+        required(voted_for.map(|node| wire::Vote { term, node, committed }), "a vote record", "the node")
     }
 }
 
@@ -90,7 +90,7 @@ impl Stored for LogId {
     }
 
     fn from_message(message: wire::PurgedRecord) -> Result<Self, MissingField> {
-        required(message.at, "the record of a cut log", "the position")
+        required(message.at, "a log compaction record", "the position")
     }
 
     fn from_first(at: first::LogId) -> Result<Self, MissingField> {
@@ -126,8 +126,7 @@ impl Stored for StoredMembership {
     }
 
     fn from_message(message: wire::MembershipRecord) -> Result<Self, MissingField> {
-        let membership: wire::PlacedMembership =
-            required(message.membership, "the record of a membership", "the membership")?;
+        let membership: wire::PlacedMembership = required(message.membership, "a membership record", "the membership")?;
         membership.try_into()
     }
 

@@ -97,7 +97,7 @@ pub enum RecoverError {
     #[error(transparent)]
     Store(#[from] StoreError),
     /// What is here is not what was to go on.
-    #[error("the replica of group {group} is of generation {found}, and cannot go on as generation {generation}")]
+    #[error("the replica of group {group} has generation {found} and cannot be recovered as generation {generation}")]
     Generation {
         /// The group.
         group: GroupId,
@@ -107,7 +107,7 @@ pub enum RecoverError {
         generation: u64,
     },
     /// There is nothing to go on from.
-    #[error("there is nothing of group {0} here to recover it from")]
+    #[error("this node has no data to recover group {0} from")]
     Empty(GroupId),
 }
 

@@ -88,7 +88,7 @@ impl Replica {
         let purged: Option<LogId> = db.record(self.group, Record::Purged)?;
         if purged.as_ref().map(position) > applied.at {
             let group = self.group;
-            return Err(db.contradicts(format!("the log of group {group} is cut where its state does not reach")));
+            return Err(db.contradicts(format!("the log of group {group} was compacted beyond its applied state")));
         }
         // The state may be ahead of the log, right after a snapshot was installed.
         let mut last = applied.at;

@@ -55,15 +55,15 @@ pub(crate) struct Spool {
 /// A transfer that cannot be trusted, or not be written down.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SpoolError {
-    #[error("chunk {got} of the snapshot came where {expected} was due")]
+    #[error("received snapshot chunk {got}, but expected chunk {expected}")]
     Order { expected: u64, got: u64 },
-    #[error("chunk {0} of the snapshot is cut off inside a pair")]
+    #[error("snapshot chunk {0} is truncated inside a key-value pair")]
     Torn(u64),
-    #[error("the snapshot is not complete: sent {sent:?}, received {received:?}")]
+    #[error("the snapshot is incomplete: sent {sent:?}, received {received:?}")]
     Totals { sent: Totals, received: Totals },
-    #[error("the snapshot ended without its end mark")]
+    #[error("the snapshot ended without its end marker")]
     Cut,
-    #[error("store a chunk of the snapshot")]
+    #[error("failed to store a snapshot chunk")]
     Store(#[from] StoreError),
 }
 
@@ -98,7 +98,8 @@ pub(crate) async fn open_view(replica: &Replica) -> Result<Option<(SnapshotMeta,
             };
             let Some(at) = applied.at else { return Ok(None) };
             if applied.epoch != state.epoch() {
-                let what = format!("group {group} is in epoch {}, its record says {}", state.epoch(), applied.epoch);
+                let what =
+                    format!("group {group} is in epoch {}, but its record has epoch {}", state.epoch(), applied.epoch);
                 return Err(StoreError::Damaged(what));
             }
             let last_membership = match state_record(Record::Membership)? {

@@ -74,7 +74,7 @@ impl StateMachine {
             && self.gapless
             && before.index + 1 != at.index
         {
-            let what = format!("entry {at} of group {group} is to be applied right after entry {before}");
+            let what = format!("entry {at} of group {group} does not directly follow the last applied entry {before}");
             return Err(self.replica.store.db().contradicts(what).into());
         }
         let record = Applied { epoch: self.state.epoch(), at: Some(at) };

@@ -96,7 +96,7 @@ fn check(line: &str) -> String {
 pub(crate) fn keep(db: Arc<Db>, wal: Arc<WalSync>) -> io::Result<Periodic> {
     renew(&db, &wal);
     if let Err(error) = File::open(db.raw().path()).and_then(|folder| folder.sync_all()) {
-        tracing::warn!(%error, "cannot sync the folder of the store");
+        tracing::warn!(%error, "failed to sync the store's directory");
     }
     let mut marked = wal.counters().served;
     Periodic::start("raft-wal-mark", INTERVAL, move |_| {
@@ -112,7 +112,7 @@ pub(crate) fn keep(db: Arc<Db>, wal: Arc<WalSync>) -> io::Result<Periodic> {
 fn renew(db: &Db, wal: &WalSync) {
     let renewed = Mark::reach(db, wal).and_then(|mark| mark.write(db.raw().path()));
     if let Err(error) = renewed {
-        tracing::warn!(%error, "cannot mark how far the write-ahead log is synced");
+        tracing::warn!(%error, "failed to record the synced position of the write-ahead log");
     }
 }
 

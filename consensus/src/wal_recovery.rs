@@ -65,7 +65,7 @@ pub(crate) fn prepare(folder: &Path) -> Result<(), StoreError> {
         let dropped = end_at(&files, end).map_err(unreadable)?;
         tracing::warn!(
             bytes = dropped,
-            "dropped the end of the write-ahead log: a power cut took some of it before it was synced"
+            "dropped the unsynced end of the write-ahead log, which was partly lost in a power failure"
         );
     }
     Ok(())
@@ -98,18 +98,18 @@ fn judge(files: &[Found], known: Option<Mark>) -> Result<Option<End>, StoreError
     for (at, file) in files.iter().enumerate() {
         let Found { number, length, contents } = *file;
         if number == mark.log && length < mark.length {
-            return damage(number, "ends too early");
+            return damage(number, "is truncated");
         }
         if let Some(end) = contents.blank {
             if number < mark.log || (number == mark.log && end <= mark.length) {
-                return damage(number, "is blank in the middle");
+                return damage(number, "has a blank region in the middle");
             }
             return Ok(Some(End { file: at, length: contents.whole }));
         }
         let told = files.get(at + 1).and_then(|next| next.contents.before);
         if told.is_some_and(|(before, whole)| before == number && whole > length) {
             if number < mark.log {
-                return damage(number, "ends too early");
+                return damage(number, "is truncated");
             }
             return Ok(known.map(|_| End { file: at + 1, length: 0 }));
         }

@@ -127,7 +127,7 @@ impl Drop for WalSync {
         if let Some(thread) = self.thread.take()
             && thread.join().is_err()
         {
-            tracing::error!("the thread that syncs the write-ahead log had panicked");
+            tracing::error!("the write-ahead log sync thread panicked");
         }
     }
 }
@@ -157,7 +157,7 @@ fn sync(db: &Db, shared: &Shared) -> Result<(), String> {
     shared.syncs.fetch_add(1, Ordering::Relaxed);
     shared.micros.fetch_add(micros, Ordering::Relaxed);
     if let Err(reason) = &result {
-        tracing::error!(%reason, "fsync of the write-ahead log failed, this store acknowledges nothing any more");
+        tracing::error!(%reason, "fsync of the write-ahead log failed; this store no longer acknowledges writes");
         *shared.failure.lock() = Some(reason.clone());
     }
     result

@@ -14,7 +14,7 @@ const NICENESS: i32 = 5;
 
 static POOL: LazyLock<Option<ThreadPool>> = LazyLock::new(|| {
     let pool = ThreadPoolBuilder::new().thread_name(|_| "bulk-apply".into()).start_handler(|_| lower_priority());
-    pool.build().inspect_err(|error| tracing::warn!(%error, "start the threads for bulks")).ok()
+    pool.build().inspect_err(|error| tracing::warn!(%error, "failed to start the threads for bulk writes")).ok()
 });
 
 /// Does work of some milliseconds there, and waits for it. Longer work would keep the commands of other shards waiting.

@@ -60,7 +60,7 @@ impl Card {
         };
         let card = parse(&bytes);
         if card.is_none() {
-            tracing::warn!("the card beside the store is damaged, it is made anew if the store can be read");
+            tracing::warn!("the node-card file is corrupt; it will be re-created if the store is readable");
         }
         Ok(card)
     }

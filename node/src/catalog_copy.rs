@@ -38,7 +38,7 @@ pub async fn keep(store: Store, cache: CatalogCache, stop: CancellationToken) {
             let store = store.clone();
             let write = move || store.local_put_sync(CATALOG, &codec::encode(&known.catalog));
             if let Ok(Err(error)) = tokio::task::spawn_blocking(write).await {
-                tracing::error!(%error, "write the catalog's copy");
+                tracing::error!(%error, "failed to write the local copy of the catalog");
             }
         }
         if stop.is_cancelled() {

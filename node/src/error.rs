@@ -10,45 +10,46 @@ pub enum Error {
     #[error("{0}")]
     Options(String),
     /// The store cannot be opened, read or written.
-    #[error("use the data folder")]
+    #[error("failed to access the data directory")]
     Store(#[from] dnc_consensus::StoreError),
     /// What the store holds is not what this program writes.
-    #[error("decode what the data folder holds")]
+    #[error("failed to decode the contents of the data directory")]
     Decode(#[from] dnc_core::codec::CodecError),
     /// The card beside the store cannot be read or written, or the data cannot be moved aside.
-    #[error("use the card beside the store")]
+    #[error("failed to access the node-card file or to move corrupt data aside")]
     Card(#[source] std::io::Error),
     /// The store is damaged, and has been let go of too late to be moved aside now.
-    #[error("the damaged store does not close; start the node again")]
+    #[error("the corrupt store did not close; restart the node")]
     NotClosed,
     /// Consensus cannot start.
-    #[error("start consensus")]
+    #[error("failed to start Raft")]
     Host(#[from] dnc_consensus::HostError),
     /// The data folder belongs to another cluster than the meta group.
     #[error(
-        "this data folder belongs to another cluster: {0}; give the node the addresses of its own cluster's voters"
+        "this data directory belongs to another cluster: {0}; configure the node with the addresses of its own \
+         cluster's voters"
     )]
     OtherCluster(String),
     /// The voters do not take its word: they belong to another cluster, or run a release that is too far from this one.
     #[error(
-        "the voters do not take the word of this node: {0}; its data is as good as before. Give it the addresses of its own \
-         cluster's voters; if they run an older release, upgrade them first (docs/upgrades.md)"
+        "the meta voters rejected this node: {0}; its data is unchanged; configure the addresses of its own \
+         cluster's voters, or, if they run an older release, upgrade them first (docs/upgrades.md)"
     )]
     NotHeard(String),
     /// The node of this data folder was replaced, or retired.
     #[error(
-        "the cluster has let node {0} go, whose data this folder holds, and counts on it no more; move the data away, \
-         and what starts here joins as another node"
+        "this data directory belongs to node {0}, which was removed from the cluster; move the directory away and \
+         restart to join as a new node"
     )]
     LetGo(NodeId),
     /// The cluster has gone on without its release.
     #[error(transparent)]
     TooOld(#[from] TooOld),
     /// A socket cannot be used.
-    #[error("use a listening socket")]
+    #[error("failed to use a listening socket")]
     Socket(#[from] std::io::Error),
     /// The gRPC server failed.
-    #[error("serve routers")]
+    #[error("the node's gRPC server failed")]
     Serve(#[from] tonic::transport::Error),
     /// A part of it ended before it was told to stop.
     #[error("{what} ended unexpectedly: {why}")]

@@ -30,9 +30,9 @@ const PAUSE: Duration = Duration::from_millis(500);
 enum JoinError {
     #[error(transparent)]
     Propose(#[from] ProposeError),
-    #[error("the meta group refuses this node: {0}")]
+    #[error("the meta group rejected this node: {0}")]
     Refused(Refusal),
-    #[error("the meta group answered something else than was asked")]
+    #[error("the meta group returned an unexpected response")]
     Unexpected,
 }
 
@@ -67,10 +67,10 @@ pub async fn join(
                     return Ok(identity);
                 }
                 Err(JoinError::Refused(Refusal::OldRelease { cluster, .. })) => return Err(TooOld { cluster }.into()),
-                Err(error) => tracing::warn!(%error, "join the cluster; trying again"),
+                Err(error) => tracing::warn!(%error, "failed to join the cluster; retrying"),
             }
         } else {
-            tracing::info!("waiting for the meta group to found the cluster");
+            tracing::info!("waiting for the meta group to bootstrap the cluster");
         }
         tokio::select! {
             () = stop.cancelled() => return Err(Error::Stopped),
@@ -100,7 +100,7 @@ pub async fn announce(
             Err(JoinError::Refused(Refusal::UnknownNode(node))) => return Err(Error::LetGo(node)),
             Err(JoinError::Refused(Refusal::OldRelease { cluster, .. })) => return Err(TooOld { cluster }.into()),
             Err(JoinError::Propose(ProposeError::Rejected(why))) => return Err(Error::NotHeard(why)),
-            Err(error) => tracing::debug!(%error, "announce addresses; trying again"),
+            Err(error) => tracing::debug!(%error, "failed to announce this node's addresses; retrying"),
         }
         tokio::select! {
             () = stop.cancelled() => return Ok(()),

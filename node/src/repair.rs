@@ -38,10 +38,13 @@ pub async fn attend(
     tokio::select! {
         what = first(&mut damage) => found_damage(node, &what),
         () = until(&cache, |catalog| catalog.moves.repairs.contains_key(&node)) => {
-            tracing::warn!(node, "an earlier life of this node has found damage in its data");
+            tracing::warn!(node, "this node found corrupt data before it restarted");
         }
         () = until(&cache, |catalog| catalog.recoveries.gave_up(node)) => {
-            tracing::error!(node, "the shards of this node were recovered without it: it gives its data up, and joins as another node");
+            tracing::error!(
+                node,
+                "this node's shards were recovered without it; it will discard its data and rejoin with a new ID"
+            );
         }
     }
     // A leader that cannot read its log brings nobody up to date.
@@ -62,20 +65,24 @@ async fn first(damage: &mut watch::Receiver<Option<String>>) -> String {
 /// Damage was found in what this node holds: said once, and counted.
 pub fn found_damage(node: NodeId, what: &str) {
     metrics::counter!("dnc_node_damage_total", "node" => node.to_string()).increment(1);
-    tracing::error!(node, what, "found damage in the data of this node; it asks to be replaced by itself");
+    tracing::error!(node, what, "found corrupt data on this node; requesting automatic replacement");
 }
 
 /// Asks the meta group to let the node of this data folder go, and returns when it does, or when nobody knows it any more.
 pub async fn let_go(incarnation: u128, meta: &MetaClient, cache: &CatalogCache) {
     let Some((node, reported)) = report(incarnation, meta).await else { return };
-    tracing::warn!(node, "waiting for the word to give the data of this node up");
+    tracing::warn!(node, "waiting for approval to discard this node's data");
     // A catalog that is older than the report says nothing.
     let waiting = until(cache, |catalog| {
         catalog.revision >= reported && catalog.moves.repairs.get(&node) != Some(&Repair::Waiting)
     });
     tokio::pin!(waiting);
     while tokio::time::timeout(REMIND, &mut waiting).await.is_err() {
-        tracing::warn!(node, "still waiting: a shard would lose its majority, or another node is being replaced");
+        tracing::warn!(
+            node,
+            "still waiting for approval: a shard would lose its quorum, a plan is running, or another node is \
+             being replaced"
+        );
     }
 }
 
@@ -83,7 +90,7 @@ pub async fn let_go(incarnation: u128, meta: &MetaClient, cache: &CatalogCache) 
 pub fn give_up(card: Card, folder: &Path) -> Result<(), Error> {
     let at = Timestamp::now().strftime("%Y%m%dT%H%M%SZ").to_string();
     card.give_up(folder, &at).map_err(Error::Card)?;
-    tracing::warn!(folder = %folder.display(), kept = format!("damaged-{at}"), "the damaged data was moved aside");
+    tracing::warn!(folder = %folder.display(), kept = format!("damaged-{at}"), "moved the corrupt data aside");
     Ok(())
 }
 
@@ -93,13 +100,13 @@ pub async fn succeed(damaged: u128, incarnation: u128, meta: &MetaClient) {
         match meta.propose(&Change::Succeed { damaged, incarnation }, ATTEMPT).await {
             // It was retired or succeeded without us: we are a node like any other.
             Ok(Decision::Refused(why @ (Refusal::NoRepair(_) | Refusal::UnknownFolder))) => {
-                tracing::warn!(%why, "nobody's place is to be taken");
+                tracing::warn!(%why, "there is no corrupt node to replace; continuing as a new node");
                 return;
             }
             // Said once more it may be taken; not said, the other's replicas would be missed for ever.
-            Ok(Decision::Refused(why)) => tracing::warn!(%why, "take the place of the damaged node; trying again"),
+            Ok(Decision::Refused(why)) => tracing::warn!(%why, "failed to replace the corrupt node; retrying"),
             Ok(_) => return,
-            Err(error) => tracing::warn!(%error, "take the place of the damaged node; trying again"),
+            Err(error) => tracing::warn!(%error, "failed to replace the corrupt node; retrying"),
         }
         sleep(PAUSE).await;
     }
@@ -112,9 +119,9 @@ async fn report(incarnation: u128, meta: &MetaClient) -> Option<(NodeId, u64)> {
         match meta.propose(&Change::ReportDamage { incarnation }, ATTEMPT).await {
             Ok(Decision::Node { id, revision }) => return Some((id, revision)),
             Ok(Decision::Refused(Refusal::UnknownFolder)) => return None,
-            Ok(other) => tracing::error!(?other, "report the damage: an answer that makes no sense; trying again"),
-            Err(ProposeError::Rejected(why)) => tracing::error!(why, "report the damage: refused; trying again"),
-            Err(error) => tracing::warn!(%error, "report the damage; trying again"),
+            Ok(other) => tracing::error!(?other, "unexpected response to the corruption report; retrying"),
+            Err(ProposeError::Rejected(why)) => tracing::error!(why, "corruption report rejected; retrying"),
+            Err(error) => tracing::warn!(%error, "failed to report the corruption; retrying"),
         }
         sleep(PAUSE).await;
     }

@@ -115,9 +115,7 @@ async fn live(
     let lived = match (identity::remembered(&store), &lives) {
         // The store was made anew just now.
         (Ok(None), Some(card)) => {
-            tracing::error!(
-                "this folder had the data of a node, which is gone; the node asks to be replaced by itself"
-            );
+            tracing::error!("the node's data is missing from its data directory; requesting automatic replacement");
             drop(store);
             Ok(End::Damaged { card: card.clone(), let_go: false })
         }
@@ -152,7 +150,7 @@ fn recall_card(folder: &Path) -> std::io::Result<Option<Card>> {
 fn damaged(error: Error, card: Option<Card>) -> Result<End, Error> {
     let Some(card) = card.filter(|card| card.state == State::Lives) else { return Err(error) };
     let error: &dyn std::error::Error = &error;
-    tracing::error!(error, "the data of this node is damaged; it asks to be replaced by itself");
+    tracing::error!(error, "this node's data is corrupt; requesting automatic replacement");
     Ok(End::Damaged { card, let_go: false })
 }
 
@@ -183,9 +181,9 @@ impl Life<'_> {
         let _guard = stop.clone().drop_guard();
         let mut tasks = Tasks::new(stop.clone());
         let following = dnc_meta_client::follow(meta.clone(), cache.clone(), stop.clone());
-        tasks.spawn("following the catalog", async {
+        tasks.spawn("the catalog watch", async {
             if let Err(why) = following.await {
-                tracing::error!(%why, "this node cannot join");
+                tracing::error!(%why, "this node cannot join the cluster");
             }
         });
         let identity = match remembered {
@@ -197,7 +195,7 @@ impl Life<'_> {
             },
         };
         let Identity { cluster, node } = identity;
-        tracing::info!(node, cluster = %ClusterId(cluster), "this node");
+        tracing::info!(node, cluster = %ClusterId(cluster), "node identity established");
         let card = Card { cluster, incarnation: identity::incarnation(&store, options)?, state: State::Lives };
         if asked_to_stop.run_until_cancelled(self.settle(&card, &meta)).await.transpose()?.is_none() {
             return Ok(End::Stopped);
@@ -228,7 +226,7 @@ impl Life<'_> {
             async move {
                 let is_due = stop.run_until_cancelled(anew.cancelled()).await.is_some();
                 if is_due {
-                    tracing::info!(node, "there is room on the disk again: the store is opened anew");
+                    tracing::info!(node, "disk space is available again; reopening the store");
                     leaving.cancel();
                 }
                 is_due
@@ -294,18 +292,18 @@ async fn serve(
     mut tasks: Tasks,
 ) -> Result<(), Error> {
     let raft = host.serve(listeners.raft);
-    tasks.spawn("keeping the catalog's copy", catalog_copy::keep(store.clone(), cache.clone(), stop.clone()));
+    tasks.spawn("the catalog copy task", catalog_copy::keep(store.clone(), cache.clone(), stop.clone()));
     tasks.spawn(
-        "hosting replicas",
+        "the replica hosting task",
         hosting.clone().follow(host.clone(), identity.node, cache.clone(), ready, stop.clone()),
     );
-    tasks.spawn("setting gauges", gauges::keep(identity.node, hosting.clone(), cache.clone(), stop.clone()));
+    tasks.spawn("the metrics task", gauges::keep(identity.node, hosting.clone(), cache.clone(), stop.clone()));
     tasks.spawn(
-        "reading what is stored",
+        "the checksum scan task",
         scrub::keep(identity.node, store.clone(), options.scrub.clone(), stop.clone()),
     );
     tasks.spawn(
-        "watching the disk",
+        "the disk monitor",
         watch_disk(identity.node, host.clone(), disk.clone(), options.disk.clone(), anew, stop.clone()),
     );
     let outlived = cache.clone();
@@ -319,7 +317,9 @@ async fn serve(
     let refused = async {
         match announced.await {
             Ok(Err(error)) => error,
-            Err(error) if error.is_panic() => Error::Ended { what: "announcing this node", why: error.to_string() },
+            Err(error) if error.is_panic() => {
+                Error::Ended { what: "the address announcement task", why: error.to_string() }
+            }
             // The meta group knows where we are, or we are stopping: nothing more to wait for.
             Ok(Ok(())) | Err(_) => std::future::pending().await,
         }
@@ -376,7 +376,7 @@ fn check(options: &Options) -> Result<(), Error> {
         ("meta", options.meta.is_empty()),
     ];
     if let Some((name, _)) = missing.iter().find(|(_, missing)| *missing) {
-        return Err(Error::Options(format!("a node needs the setting {name}")));
+        return Err(Error::Options(format!("the node setting {name} is required")));
     }
     if options.scrub.mib_per_s == 0 {
         // It would never end, and nobody would notice.
@@ -401,7 +401,7 @@ impl Tasks {
     async fn ended(&mut self) -> Error {
         let ended = self.tasks.join_next_with_id().await;
         let (id, why) = match ended {
-            Some(Ok((id, ()))) if !self.stop.is_cancelled() => (id, "it returned".to_owned()),
+            Some(Ok((id, ()))) if !self.stop.is_cancelled() => (id, "the task returned".to_owned()),
             Some(Err(error)) => (error.id(), error.to_string()),
             Some(Ok(_)) | None => return std::future::pending().await,
         };

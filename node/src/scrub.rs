@@ -34,11 +34,11 @@ async fn once(node: NodeId, store: &Store, bytes_per_s: u64, stop: &Cancellation
             metrics::counter!("dnc_node_scrubbed_bytes_total", "node" => name()).increment(bytes);
             let now_s = clock::now_ms().unwrap_or(0) / 1_000;
             metrics::gauge!("dnc_node_scrubbed_at_seconds", "node" => name()).set(now_s as f64);
-            tracing::info!(node, bytes, "read all that is stored, and found no damage");
+            tracing::info!(node, bytes, "checksum scan found no corruption");
         }
         // Told to stop.
         Ok(Ok(None)) => {}
-        Ok(Err(error)) => tracing::error!(node, error = &error as &dyn std::error::Error, "read all that is stored"),
-        Err(error) => tracing::error!(node, %error, "read all that is stored"),
+        Ok(Err(error)) => tracing::error!(node, error = &error as &dyn std::error::Error, "checksum scan failed"),
+        Err(error) => tracing::error!(node, %error, "checksum scan failed"),
     }
 }

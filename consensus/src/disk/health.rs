@@ -127,7 +127,7 @@ impl Ailment {
 
 impl fmt::Display for Shortage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} MiB are free, and it needs {} MiB", self.free >> 20, self.needed >> 20)
+        write!(f, "{} MiB free, {} MiB required", self.free >> 20, self.needed >> 20)
     }
 }
 
@@ -135,11 +135,11 @@ impl fmt::Display for Ailment {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Full(shortage) => write!(f, "its disk is full: {shortage}"),
-            Self::Stalled => f.write_str("its disk is stalled: a sync does not come back"),
+            Self::Stalled => f.write_str("its disk is stalled: an fsync has not returned"),
             Self::Failed(why) if why.contains(NO_ROOM) => {
-                write!(f, "its disk is full, or was: a write failed, and it begins anew once there is room: {why}")
+                write!(f, "its disk is full, or was: a write failed; the store reopens once there is space: {why}")
             }
-            Self::Failed(why) => write!(f, "its disk failed, it must be started again: {why}"),
+            Self::Failed(why) => write!(f, "its disk failed, and the process must be restarted: {why}"),
         }
     }
 }
@@ -180,7 +180,7 @@ mod tests {
     #[test]
     fn a_disk_is_full_below_either_mark() {
         let full = |seen| Health::default().see(at(0), &seen, &options()).map(ToString::to_string);
-        let says = |free, needed| Some(format!("its disk is full: {free} MiB are free, and it needs {needed} MiB"));
+        let says = |free, needed| Some(format!("its disk is full: {free} MiB free, {needed} MiB required"));
         assert_eq!(full(free(256, 1_000)), None);
         assert_eq!(full(free(255, 1_000)), says(255, 256));
         assert_eq!(full(free(2_000, 100_000)), None);

@@ -78,7 +78,10 @@ impl Disk {
                     Err(error) if error.lacks_room() => {}
                     opened => {
                         if lacked.is_some() {
-                            tracing::info!(folder = %folder.display(), "there is room for the store, it goes on");
+                            tracing::info!(
+                                folder = %folder.display(),
+                                "disk space is available; continuing to open the store"
+                            );
                             *self.ailment.write() = None;
                         }
                         return opened;
@@ -88,7 +91,11 @@ impl Disk {
                 // It lacks room whatever the settings call full.
                 let needed = space.map_or(0, |space| needed(space, options)).max(free + MORE);
                 let ailment = Ailment::Full(Shortage { free, needed });
-                tracing::error!(folder = %folder.display(), why = %ailment, "the store cannot be opened, and waits for room");
+                tracing::error!(
+                    folder = %folder.display(),
+                    why = %ailment,
+                    "not enough disk space to open the store; waiting"
+                );
                 *self.ailment.write() = Some(ailment);
             }
             sleep(WAIT).await;
@@ -112,12 +119,12 @@ impl Disk {
                 (None, None) => continue,
                 (Some(before), Some(ailment)) if before.is_like(ailment) => {}
                 (_, Some(ailment)) => {
-                    tracing::error!(who, why = %ailment, "takes no writes and leads nothing; reads go on");
+                    tracing::error!(who, why = %ailment, "disk is unhealthy; now read-only and giving up leadership");
                 }
-                (Some(_), None) => tracing::info!(who, "the disk is well again"),
+                (Some(_), None) => tracing::info!(who, "disk is healthy again"),
             }
             let hold = |ailment: &Ailment| Hold {
-                why: format!("{who} takes no writes, {ailment}"),
+                why: format!("{who} is read-only because {ailment}"),
                 takes_no_appends: ailment.takes_no_appends(),
             };
             // At each look: groups that were starting at the last one are told too.

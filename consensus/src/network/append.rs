@@ -68,7 +68,7 @@ where
             pool.failed(&loan, &status);
             return Err(unreachable(describe(to, &status)).into());
         }
-        Err(_) => return Err(unreachable(format!("node {to} opened no append stream within {limit:?}")).into()),
+        Err(_) => return Err(unreachable(format!("node {to} did not open an append stream within {limit:?}")).into()),
     };
     let answers = Answers { pool, to, loan, window, incoming, received: 0, progress_at: Instant::now() };
     Ok(stream::unfold(Some(answers), |answers| async move {
@@ -125,7 +125,7 @@ impl Answers {
                     self.progress_at = Instant::now();
                 }
                 Err(_) if self.progress_at.elapsed() > limit => {
-                    let reason = format!("node {} answered no append for {limit:?}", self.to);
+                    let reason = format!("node {} has not responded to appends for {limit:?}", self.to);
                     return Some(Err(unreachable(reason).into()));
                 }
                 Err(_) => {}

@@ -101,7 +101,7 @@ impl Client {
                 self.pool.failed(&loan, &status);
                 Err(unreachable(describe(self.to, &status)).into())
             }
-            Err(_) => Err(unreachable(format!("node {} did not answer within {limit:?}", self.to)).into()),
+            Err(_) => Err(unreachable(format!("node {} did not respond within {limit:?}", self.to)).into()),
         }
     }
 }
@@ -121,7 +121,7 @@ impl RaftNetworkV2<Types> for Client {
     ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
         if !rpc.entries.is_empty() {
             // The library sends them on append streams alone, and here they would get lost.
-            return Err(unreachable("a heartbeat carries no entries").into());
+            return Err(unreachable("a heartbeat must not contain entries").into());
         }
         let term = rpc.vote.leader_id.term;
         // Before it leaves: what is answered was heard after this.

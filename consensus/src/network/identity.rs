@@ -52,7 +52,7 @@ impl Sender {
         let id = envelope.from;
         match peer {
             Some(peer) if !peers.is(id, peer) => Err(Status::permission_denied(format!(
-                "the certificate of {} does not name the host of node {id}, as it is known here",
+                "the certificate of {} does not include the known host of node {id}",
                 peer.identity
             ))),
             peer => Ok(Self { id, is_proven: peer.is_some() }),
@@ -63,7 +63,10 @@ impl Sender {
     pub(crate) fn owns(&self, vote: &Vote) -> Result<(), Status> {
         let voted_for = vote.leader_id.voted_for;
         if self.is_proven && voted_for != self.id {
-            return Err(Status::permission_denied(format!("node {} speaks in the name of node {voted_for}", self.id)));
+            return Err(Status::permission_denied(format!(
+                "node {} sent a message on behalf of node {voted_for}",
+                self.id
+            )));
         }
         Ok(())
     }
@@ -103,12 +106,12 @@ impl Envelope {
         if envelope.cluster != cluster {
             let theirs = envelope.cluster;
             return Err(Status::failed_precondition(format!(
-                "this node belongs to cluster {cluster}, the call is for cluster {theirs}"
+                "this node belongs to cluster {cluster}, but the request is for cluster {theirs}"
             )));
         }
         if envelope.to != me {
             let meant = envelope.to;
-            return Err(Status::failed_precondition(format!("this is node {me}, the call is for node {meant}")));
+            return Err(Status::failed_precondition(format!("this is node {me}, but the request is for node {meant}")));
         }
         let common = ProtocolVersions::OURS.common(envelope.protocol);
         common.map_err(|error| Status::failed_precondition(error.to_string()))?;
@@ -121,7 +124,7 @@ fn field<T: std::str::FromStr>(metadata: &MetadataMap, name: &str) -> Result<T, 
         .get(name)
         .and_then(|value| value.to_str().ok())
         .and_then(|text| text.parse().ok())
-        .ok_or_else(|| Status::failed_precondition(format!("the call has no valid {name}")))
+        .ok_or_else(|| Status::failed_precondition(format!("the request has no valid {name}")))
 }
 
 /// The peer was reached and is the right one, but could not do what was asked. After any other
@@ -160,7 +163,7 @@ mod tests {
         let sealed = envelope().seal(());
         let refused = Envelope::open(sealed.metadata(), HERE, 9).expect_err("refused");
         assert_eq!(refused.code(), Code::FailedPrecondition);
-        assert_eq!(refused.message(), "this is node 9, the call is for node 2");
+        assert_eq!(refused.message(), "this is node 9, but the request is for node 2");
     }
 
     #[test]

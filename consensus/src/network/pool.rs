@@ -115,7 +115,7 @@ impl Pool {
     fn connect(&self, address: &str) -> Result<Channel, String> {
         let millis = Duration::from_millis;
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
-            .map_err(|error| format!("the address {address} is not valid: {error}"))?
+            .map_err(|error| format!("invalid address {address}: {error}"))?
             .connect_timeout(millis(self.options.connect_ms))
             .tcp_nodelay(true)
             .http2_keep_alive_interval(millis(self.options.keepalive_ms))

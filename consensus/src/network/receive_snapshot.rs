@@ -44,7 +44,7 @@ pub(crate) async fn receive_snapshot(
     limit: Duration,
 ) -> Result<SnapshotResponse<Types>, Status> {
     let Some(WirePart::Header(header)) = next(&mut parts, limit).await? else {
-        return Err(Status::invalid_argument("a snapshot begins with its header"));
+        return Err(Status::invalid_argument("a snapshot must start with its header"));
     };
     let (vote, meta): (Vote, SnapshotMeta) =
         header.try_into().map_err(|error: MissingField| Status::invalid_argument(error.to_string()))?;
@@ -65,7 +65,7 @@ pub(crate) async fn receive_snapshot(
                 let totals = Totals { chunks: end.chunks, pairs: end.pairs, checksum: end.checksum };
                 break spool.finish(totals).map_err(refuse)?;
             }
-            Some(WirePart::Header(_)) => return Err(Status::invalid_argument("a snapshot has one header")),
+            Some(WirePart::Header(_)) => return Err(Status::invalid_argument("a snapshot must have only one header")),
             None => return Err(refuse(SpoolError::Cut)),
         }
     };
@@ -83,11 +83,13 @@ async fn install(group: &Group, vote: Vote, snapshot: Snapshot) -> Result<Snapsh
 async fn next(parts: &mut Streaming<InstallSnapshotRequest>, limit: Duration) -> Result<Option<WirePart>, Status> {
     let message = tokio::time::timeout(limit, parts.message())
         .await
-        .map_err(|_| Status::aborted(format!("no part of the snapshot came for {limit:?}")))??;
+        .map_err(|_| Status::aborted(format!("received no snapshot data for {limit:?}")))??;
     match message {
         None => Ok(None),
         Some(InstallSnapshotRequest { part: Some(part) }) => Ok(Some(part)),
-        Some(InstallSnapshotRequest { part: None }) => Err(Status::invalid_argument("a part without contents")),
+        Some(InstallSnapshotRequest { part: None }) => {
+            Err(Status::invalid_argument("received an empty snapshot message"))
+        }
     }
 }
 
@@ -100,7 +102,7 @@ async fn write(mut spool: Spool, number: u64, pairs: Vec<u8>) -> Result<Spool, S
     });
     match written.await {
         Ok(result) => result.map_err(refuse),
-        Err(_) => Err(Status::aborted("the snapshot could not be written down")),
+        Err(_) => Err(Status::aborted("failed to store the snapshot")),
     }
 }
 
@@ -108,8 +110,8 @@ async fn write(mut spool: Spool, number: u64, pairs: Vec<u8>) -> Result<Spool, S
 fn refuse(error: SpoolError) -> Status {
     match error {
         SpoolError::Store(source) => {
-            tracing::error!(error = &source as &dyn std::error::Error, "cannot store a received snapshot");
-            Status::aborted("the snapshot could not be written down")
+            tracing::error!(error = &source as &dyn std::error::Error, "failed to store a received snapshot");
+            Status::aborted("failed to store the snapshot")
         }
         other => Status::invalid_argument(other.to_string()),
     }

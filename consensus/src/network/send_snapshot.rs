@@ -71,13 +71,15 @@ pub(crate) async fn send_snapshot(
                     return Err(unreachable(reason).into());
                 }
             },
-            Err(_) => return Err(unreachable(format!("the snapshot to node {to} got stuck for {limit:?}")).into()),
+            Err(_) => {
+                return Err(unreachable(format!("the snapshot transfer to node {to} stalled for {limit:?}")).into());
+            }
         }
     };
     if let Some(error) = failure.lock().take() {
         // Not reported as a storage error, which would stop the whole replica: if the store is
         // really broken, the log will say so.
-        return Err(unreachable(format!("cannot read the state to send: {error}")).into());
+        return Err(unreachable(format!("failed to read the state to send: {error}")).into());
     }
     match answer {
         Ok(answer) => SnapshotResponse::try_from(answer.into_inner()).map_err(|error| unreachable(error).into()),

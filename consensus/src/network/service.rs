@@ -59,13 +59,14 @@ impl Service {
         let running = self
             .groups
             .get(group)
-            .ok_or_else(|| Status::not_found(format!("group {group} does not run on node {me}")))?;
+            .ok_or_else(|| Status::not_found(format!("group {group} is not running on node {me}")))?;
         let (ours, theirs) = (running.generation(), envelope.generation);
         if ours != theirs {
             // Whoever belongs to another generation of the group does not belong to this one, whatever its term.
             let from = envelope.from;
             return Err(Status::aborted(format!(
-                "group {group} on node {me} is of generation {ours}, the call of node {from} is of generation {theirs}"
+                "group {group} on node {me} has generation {ours}, but the request from node {from} has \
+                 generation {theirs}"
             )));
         }
         Ok((running, sender))
@@ -78,7 +79,7 @@ impl Service {
         let (group, sender) = self.group(call)?;
         if !group.may_vote() {
             let (me, id) = (self.me, group.id());
-            let reason = format!("node {me} has just started and takes no part in elections of group {id} yet");
+            let reason = format!("node {me} has just started and does not vote in elections of group {id} yet");
             return Err(Status::aborted(reason));
         }
         Ok((group, sender))
@@ -133,7 +134,7 @@ impl Raft for Service {
                     Some((request, (requests, taking)))
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "an append request cannot be read, its stream is closed");
+                    tracing::warn!(%error, "failed to decode an append request; closing its stream");
                     None
                 }
             }

@@ -138,7 +138,7 @@ async fn a_call_for_another_cluster_node_or_group_or_in_another_protocol_is_refu
     assert!(refused.message().contains(&ClusterId(1).to_string()), "{refused}");
     let refused = target.vote(Envelope { to: 3, ..envelope() }, 1).await.expect_err("refused");
     assert_eq!(refused.code(), Code::FailedPrecondition);
-    assert_eq!(refused.message(), "this is node 2, the call is for node 3");
+    assert_eq!(refused.message(), "this is node 2, but the request is for node 3");
     let newer = ProtocolVersions::new(8, 9).expect("versions");
     let refused = target.vote(Envelope { protocol: newer, ..envelope() }, 1).await.expect_err("refused");
     assert_eq!(refused.code(), Code::FailedPrecondition);

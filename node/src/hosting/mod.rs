@@ -80,9 +80,9 @@ struct Following {
 /// Why a node is not in step with the catalog.
 #[derive(Debug, thiserror::Error)]
 enum FollowError {
-    #[error("write down which replicas are placed here")]
+    #[error("failed to record which replicas are placed on this node")]
     Placements(#[from] StoreError),
-    #[error("delete a replica that has moved away")]
+    #[error("failed to delete a replica that has moved to another node")]
     Discard(#[source] HostError),
 }
 
@@ -169,7 +169,7 @@ impl Hosting {
             let hosted = known.catalog.hosted_by(node);
             let failed = following.follow(&known.catalog, &hosted).await.err().map_or_else(String::new, |e| chain(&e));
             if failed != failing && !failed.is_empty() {
-                tracing::error!(error = failed, "not in step with the catalog; trying again");
+                tracing::error!(error = failed, "failed to apply the catalog's replica placement; retrying");
             }
             failing = failed;
             following
@@ -231,7 +231,7 @@ impl Hosting {
             std::mem::take(&mut slot.failures)
         };
         if failed > 0 {
-            tracing::info!(shard = shard.0, failed, "the replica runs again");
+            tracing::info!(shard = shard.0, failed, "replica is running again");
         }
     }
 
@@ -243,9 +243,9 @@ impl Hosting {
             slot.failures = slot.failures.saturating_add(1);
             let failures = slot.failures;
             if slot.why == why {
-                tracing::debug!(shard = shard.0, failures, why, "the replica failed again");
+                tracing::debug!(shard = shard.0, failures, why, "replica failed again");
             } else {
-                tracing::error!(shard = shard.0, failures, why, "the replica failed, it will be started again");
+                tracing::error!(shard = shard.0, failures, why, "replica failed; it will be restarted");
                 slot.why = why;
             }
         });
@@ -303,7 +303,7 @@ impl Following {
                     }
                     heavily(|| placements.forget(shard))?;
                     self.tender.hosting.gone(shard);
-                    tracing::info!(shard = shard.0, "the replica has moved away, its data is deleted");
+                    tracing::info!(shard = shard.0, "deleted the data of a replica that moved to another node");
                 }
             }
         }
@@ -318,7 +318,7 @@ impl Following {
         };
         let tended = self.tended.remove(&id);
         if let (Some(tended), Some(why)) = (tended, why) {
-            tracing::error!(shard = tended.shard.0, why, "the task of a replica has ended");
+            tracing::error!(shard = tended.shard.0, why, "replica task exited");
         }
     }
 }

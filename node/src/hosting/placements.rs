@@ -27,7 +27,7 @@ impl Placements {
             let shard = key[PREFIX.len()..].try_into().map(u32::from_be_bytes);
             let revision = value.as_slice().try_into().map(u64::from_be_bytes);
             let (Ok(shard), Ok(revision)) = (shard, revision) else {
-                return Err(StoreError::Damaged("a placement of a replica cannot be read".to_owned()));
+                return Err(StoreError::Damaged("failed to decode a replica placement".to_owned()));
             };
             known.insert(ShardId(shard), revision);
         }

@@ -52,14 +52,14 @@ impl Residency {
         let complaints = match told.await {
             Ok(complaints) => complaints,
             Err(error) => {
-                tracing::error!(%error, "make versions resident");
+                tracing::error!(%error, "failed to load list versions into memory");
                 self.again = Some(Instant::now() + RETRY);
                 return;
             }
         };
         for (shard, why) in &complaints {
             if self.complaints.get(shard) != Some(why) {
-                tracing::error!(shard = shard.0, why, "make versions resident");
+                tracing::error!(shard = shard.0, why, "failed to load list versions into memory");
             }
         }
         self.made = Some(state);

@@ -121,7 +121,7 @@ impl ReplicaStarter {
         let mut warned = false;
         while is_first && let Err(error) = group.initialize(voters.clone()).await {
             if !std::mem::replace(&mut warned, true) {
-                tracing::warn!(shard = shard.0, %error, "give the group its first members; trying again");
+                tracing::warn!(shard = shard.0, %error, "failed to initialize the shard's Raft group; retrying");
             }
             sleep(INITIALIZE_PAUSE).await;
         }
@@ -133,7 +133,7 @@ impl ReplicaStarter {
     async fn superseded(&self, group: &Group, shard: ShardId) {
         let newer = |catalog: &Catalog| catalog.generation(shard) > group.generation();
         while self.cache.wait_for(REMIND, newer).await.is_err() {}
-        tracing::warn!(shard = shard.0, "the shard is recovered without a majority; its replica here starts again");
+        tracing::warn!(shard = shard.0, "shard was recovered without a quorum; restarting the local replica");
     }
 
     /// After a while it is well: what was wrong before is forgotten.
@@ -149,7 +149,7 @@ impl ReplicaStarter {
             // It may never have started. Or it is starting or stopping: nothing is done with it until that has ended.
             Ok(Ok(()) | Err(_)) => {}
             // It goes on stopping; until it has, it cannot be started.
-            Err(_) => tracing::warn!(shard = shard.0, "the replica does not stop"),
+            Err(_) => tracing::warn!(shard = shard.0, "replica did not stop in time"),
         }
     }
 }

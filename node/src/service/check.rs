@@ -72,7 +72,7 @@ impl Service {
         let _span = parent.child(|| tracing::debug_span!("node_check", node, shards, numbers = total)).entered();
         let most = wire::NodeCheckRequest::MAX_NUMBERS;
         if total > most {
-            return Err(Status::invalid_argument(format!("{total} numbers in one call, at most {most} are answered")));
+            return Err(Status::invalid_argument(format!("the request has {total} numbers, but the limit is {most}")));
         }
         metrics::counter!("dnc_node_checks_total").increment(1);
         metrics::counter!("dnc_node_numbers_total").increment(total as u64);
@@ -81,7 +81,7 @@ impl Service {
         // Once for all: whoever led alone now knows all that was acknowledged before, however late it is read.
         let (came, came_ms) = (Moment::now(), clock::now_ms().unwrap_or(u64::MAX));
         let call = Call { view: view.as_deref(), leases: request.leases, came, came_ms };
-        let refused = |why: &dyn Display| Status::invalid_argument(format!("a question: {why}"));
+        let refused = |why: &dyn Display| Status::invalid_argument(format!("invalid check request: {why}"));
         let mut numbers = Vec::with_capacity(total);
         for digits in request.digits() {
             numbers.push(PhoneNumber::from_u64(digits).map_err(|error| refused(&error))?);
@@ -130,7 +130,13 @@ impl Service {
                 // Ever more seldom: this is met with at every check.
                 let times = self.damaged.fetch_add(1, Ordering::Relaxed) + 1;
                 if times.is_power_of_two() {
-                    tracing::error!(shard = replica.shard.id().0, node = self.identity.node, %error, times, "answer a check");
+                    tracing::error!(
+                        shard = replica.shard.id().0,
+                        node = self.identity.node,
+                        %error,
+                        times,
+                        "failed to serve a check"
+                    );
                 }
                 Err(wire::NoAnswer::Damaged)
             }

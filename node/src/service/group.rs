@@ -21,9 +21,9 @@ impl Service {
         let group = self.replica_of(shard, request.generation)?.group;
         let limit = Duration::from_millis(request.limit_ms.into()).min(MAX_LIMIT);
         let seen = request.membership_at.map(response::named);
-        let change = request.change.ok_or_else(|| Status::invalid_argument("the request names no change"))?;
+        let change = request.change.ok_or_else(|| Status::invalid_argument("the request specifies no change"))?;
         // Whoever asks for it says so in its log.
-        tracing::debug!(shard = shard.0, ?change, "change the group");
+        tracing::debug!(shard = shard.0, ?change, "changing the shard's Raft group");
         let changed = match response::change(change) {
             Ok(change) => group.change_membership(change, seen, limit).await.map(drop),
             Err(to) if group.tail().membership_at == seen => group.transfer_leader(to, limit).await,

@@ -102,7 +102,7 @@ pub async fn serve(
     tokio::select! {
         (served, ()) = future::join(serving, channels) => Ok(served?),
         () = late => {
-            tracing::warn!("calls to the node did not end in time, nobody waits for them");
+            tracing::warn!("node requests did not finish in time; shutting down without them");
             Ok(())
         }
     }
@@ -142,12 +142,14 @@ impl Service {
 
     fn of_another_cluster(&self, theirs: impl Display) -> Status {
         let ours = ClusterId(self.identity.cluster);
-        Status::failed_precondition(format!("this node belongs to cluster {ours}, the call names cluster {theirs}"))
+        Status::failed_precondition(format!(
+            "this node belongs to cluster {ours}, but the request is for cluster {theirs}"
+        ))
     }
 
     fn for_another_node(&self, theirs: impl Display) -> Status {
         let ours = self.identity.node;
-        Status::failed_precondition(format!("this is node {ours}, the call is meant for node {theirs}"))
+        Status::failed_precondition(format!("this is node {ours}, but the request is for node {theirs}"))
     }
 
     /// The replica of a shard, if it runs here and belongs to the generation of the shard's group that the caller knows:
@@ -158,7 +160,8 @@ impl Service {
         match replica.group.generation() {
             ours if ours == generation => Ok(replica),
             ours => Err(Status::not_found(format!(
-                "the replica of shard {shard} here is of generation {ours}, the call is for generation {generation}"
+                "the local replica of shard {shard} has generation {ours}, but the request is for generation \
+                 {generation}"
             ))),
         }
     }
@@ -243,7 +246,7 @@ impl NodeService for Service {
     ) -> Result<Response<wire::OfferCatalogResponse>, Status> {
         self.asked_by_no_node(&request)?;
         self.cache.offer_encoded(&request.into_inner().catalog).map_err(|why| match why {
-            NotTaken::Unreadable(why) => Status::invalid_argument(format!("not a catalog: {why}")),
+            NotTaken::Unreadable(why) => Status::invalid_argument(format!("failed to decode the catalog: {why}")),
             why => Status::failed_precondition(why.to_string()),
         })?;
         Ok(Response::new(wire::OfferCatalogResponse { revision: self.cache.get().catalog.revision }))

@@ -35,7 +35,7 @@ async fn wait_for_feed(shard: &Arc<Shard>, topic: Topic, after: u64, limit: Dura
 impl Service {
     pub(super) async fn ask(&self, request: wire::ShardQueryRequest) -> Result<wire::ShardQueryResponse, Status> {
         let query: ShardQuery = codec::decode(&request.query)
-            .map_err(|error| Status::invalid_argument(format!("not a shard query: {error}")))?;
+            .map_err(|error| Status::invalid_argument(format!("failed to decode the shard query: {error}")))?;
         let shard = ShardId(request.shard);
         let replica = self.replica_of(shard, request.generation)?;
         let limit = Duration::from_millis(request.limit_ms.into()).min(MAX_LIMIT);
@@ -46,7 +46,7 @@ impl Service {
             wait_for_feed(&replica.shard, topic, after, Duration::from_millis(wait.into()).min(limit * 3 / 4)).await;
         }
         let Ok(turn) = timeout_at(deadline, self.scans.clone().acquire_owned()).await else {
-            return unavailable("too many questions at a time".into());
+            return unavailable("too many concurrent queries".into());
         };
         // From here on the state shows every write that was acknowledged before the question.
         match replica.group.linearize(deadline.saturating_duration_since(Instant::now())).await {
@@ -66,7 +66,7 @@ impl Service {
         });
         let answered = answered.await;
         if !replica.is_asked() {
-            return unavailable("the replica has just stopped or moved away".into());
+            return unavailable("the replica has just stopped or moved to another node".into());
         }
         match answered {
             Ok(Ok(answer)) => {
@@ -79,10 +79,10 @@ impl Service {
                 unavailable(error.to_string())
             }
             Ok(Err(error)) => {
-                tracing::error!(shard = shard.0, node = self.identity.node, %error, "answer a question");
-                unavailable("the replica could not read what it holds".into())
+                tracing::error!(shard = shard.0, node = self.identity.node, %error, "shard query failed");
+                unavailable("the replica failed to read its data".into())
             }
-            Err(error) => Err(Status::internal(format!("answer a question: {error}"))),
+            Err(error) => Err(Status::internal(format!("shard query failed: {error}"))),
         }
     }
 }

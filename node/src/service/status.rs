@@ -61,12 +61,12 @@ impl Service {
         read: impl Fn(&Replica) -> Result<T, ShardError> + Send + 'static,
     ) -> Result<Vec<T>, Status> {
         let Ok(turn) = timeout(MAX_LIMIT, self.scans.clone().acquire_owned()).await else {
-            return Err(Status::resource_exhausted("too many questions at a time"));
+            return Err(Status::resource_exhausted("too many concurrent queries"));
         };
         let all = tokio::task::spawn_blocking(move || {
             let _turn = turn;
             let failed = |replica: &Replica, error| {
-                Status::internal(format!("read the replica of shard {}: {error}", replica.shard.id()))
+                Status::internal(format!("failed to read the replica of shard {}: {error}", replica.shard.id()))
             };
             let read = |replica: &Replica| {
                 let read = read(replica).map_err(|error| failed(replica, error));
@@ -75,7 +75,7 @@ impl Service {
             };
             replicas.iter().filter_map(read).collect()
         });
-        all.await.map_err(|error| Status::internal(format!("read the replicas: {error}")))?
+        all.await.map_err(|error| Status::internal(format!("failed to read the replicas: {error}")))?
     }
 }
 

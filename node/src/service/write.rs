@@ -23,7 +23,7 @@ impl Service {
         // What is in the log must be readable by all replicas, or they stop.
         let (_, command) = codec::decode::<ShardCommand>(&request.command)
             .map(ShardCommand::bare)
-            .map_err(|error| Status::invalid_argument(format!("not a shard command: {error}")))?;
+            .map_err(|error| Status::invalid_argument(format!("failed to decode the shard command: {error}")))?;
         let shard = ShardId(request.shard);
         let replica = self.replica_of(shard, request.generation)?;
         let limit = Duration::from_millis(request.limit_ms.into()).min(MAX_LIMIT);
@@ -50,7 +50,8 @@ impl Service {
             Err(_) => {
                 let known = self.cache.get().catalog.revision;
                 Err(Status::invalid_argument(format!(
-                    "a barrier of revision {revision}, but this node knows the catalog up to {known}: offer it the newer one first"
+                    "the barrier is for revision {revision}, but this node's catalog is at revision {known}: send \
+                     it the newer catalog first"
                 )))
             }
         }
@@ -58,5 +59,5 @@ impl Service {
 }
 
 pub(super) fn not_here(shard: ShardId) -> Status {
-    Status::not_found(format!("shard {shard} has no replica here that runs"))
+    Status::not_found(format!("shard {shard} has no running replica on this node"))
 }

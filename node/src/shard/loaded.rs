@@ -127,13 +127,13 @@ impl Loaded {
                     loaded.grow_one(filter, shard);
                 }
                 Err(error) => {
-                    tracing::error!(shard, %error, "grow a bloom filter");
+                    tracing::error!(shard, %error, "failed to grow a Bloom filter");
                     loaded.filter(filter).give_up();
                 }
             }
         });
         if let Err(error) = spawned {
-            tracing::error!(shard, %error, "start growing a bloom filter");
+            tracing::error!(shard, %error, "failed to start growing a Bloom filter");
             self.filter(filter).give_up();
         }
     }

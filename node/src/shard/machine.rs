@@ -52,7 +52,12 @@ impl Machine for Shard {
             Ok(_) => return,
             Err(error) => {
                 let (shard, index) = (self.id.0, at.index);
-                tracing::error!(shard, index, %error, "a log entry cannot be read, there are no answers while it is there");
+                tracing::error!(
+                    shard,
+                    index,
+                    %error,
+                    "failed to decode a log entry; this replica serves no checks while the entry is in its log"
+                );
                 self.overlay.add_unreadable(at.index);
                 return;
             }

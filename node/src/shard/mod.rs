@@ -68,40 +68,40 @@ pub enum ShardError {
     #[error("a number belongs to another shard")]
     Foreign,
     /// Its log holds an entry, not applied yet, that this program cannot read: it may list a number.
-    #[error("log entry {0} cannot be read")]
+    #[error("failed to decode log entry {0}")]
     Unreadable(u64),
     /// Its state could not be read.
-    #[error("read the replica's state")]
+    #[error("failed to read the replica's state")]
     Store(#[from] dnc_consensus::StoreError),
     /// Its state is not what this program writes.
-    #[error("decode the replica's state")]
+    #[error("failed to decode the replica's state")]
     Decode(#[from] dnc_core::codec::CodecError),
     /// What people said of a stored entry is no such message.
-    #[error("decode the details of an entry")]
+    #[error("failed to decode the details of an entry")]
     Details(#[from] prost::DecodeError),
     /// A stored block is not a block.
-    #[error("decode a stored block")]
+    #[error("failed to decode a stored block")]
     Block(#[from] dnc_core::block::BlockError),
     /// What is stored of a version is not what was sealed.
-    #[error("version {1} of registry {0} is not what was sealed")]
+    #[error("version {1} of registry {0} does not match its checksum")]
     Checksum(RegistryId, VersionId),
     /// A version that should be complete is not.
-    #[error("version {1} of registry {0} is not sealed here")]
+    #[error("version {1} of registry {0} is not complete on this replica")]
     NotSealed(RegistryId, VersionId),
     /// A stored key is not a key.
     #[error("stored key of {0} bytes is malformed")]
     Key(usize),
     /// Records and their counts do not agree.
-    #[error("stored records and their indexes do not agree")]
+    #[error("stored records do not match their indexes")]
     Index,
     /// A question names a place that its index does not have.
-    #[error("this is no place in the index that is asked for")]
+    #[error("the position is not valid for the requested index")]
     BadPlace,
     /// The answer to a question is larger than an answer may be.
-    #[error("the answer would be larger than {0} bytes: ask for less")]
+    #[error("the response would exceed {0} bytes: request fewer results")]
     TooMuch(usize),
     /// Looking took too long.
-    #[error("{0} index entries were looked at, and the time is up")]
+    #[error("timed out after scanning {0} index entries")]
     TooLong(u64),
 }
 
