@@ -10,22 +10,22 @@ use crate::options::BadOptions;
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The options contradict each other.
-    #[error("read the options of the meta voter")]
+    #[error("invalid meta voter settings")]
     Options(#[from] BadOptions),
     /// The store cannot be used.
-    #[error("open the meta voter's store")]
+    #[error("failed to open the meta voter's store")]
     Store(#[from] StoreError),
     /// The store takes no writes any more, and was let go of too late to be opened anew now.
-    #[error("the store does not close; start the voter again")]
+    #[error("the store did not close; restart the voter")]
     NotClosed,
     /// It is not, or may not be, part of the meta group.
-    #[error("join the meta group")]
+    #[error("failed to join the meta group")]
     Bootstrap(#[from] BootstrapError),
     /// The cluster has gone on without its release.
     #[error(transparent)]
     TooOld(#[from] TooOld),
     /// A listener cannot be used.
-    #[error("listen for {what}")]
+    #[error("failed to listen for {what}")]
     Listen {
         /// Whose calls.
         what: &'static str,
@@ -34,19 +34,19 @@ pub enum Error {
         source: std::io::Error,
     },
     /// The service broke.
-    #[error("serve the meta service")]
+    #[error("the meta service failed")]
     Serve(#[source] tonic::transport::Error),
     /// Replication cannot be started.
-    #[error("host the meta group")]
+    #[error("failed to start Raft for the meta group")]
     Host(#[from] HostError),
     /// The group cannot be started.
-    #[error("initialize the meta group")]
+    #[error("failed to initialize the meta group")]
     Initialize(#[source] GroupError),
     /// The replica gave up: its store or its state machine failed.
-    #[error("the replica of the meta group has stopped: {0}")]
+    #[error("the meta group replica stopped: {0}")]
     ReplicaStopped(String),
     /// A task of the voter panicked.
-    #[error("a task of the meta voter failed")]
+    #[error("a meta voter task failed")]
     Task(#[from] tokio::task::JoinError),
 }
 

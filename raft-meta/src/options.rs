@@ -67,24 +67,29 @@ pub struct Voter {
 
 /// Text that describes no voter.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
-#[error("a voter is written id=host:port/host:port (service, then raft) with an id from 1 to 999, this is {0:?}")]
+#[error(
+    "invalid voter {0:?}: expected id=host:port/host:port (service address, then Raft address), with an ID from 1 \
+     to 999"
+)]
 pub struct BadVoter(String);
 
 /// Options that make no meta group.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum BadOptions {
     /// No voters, or too many.
-    #[error("a meta group has 1 to {MAX_VOTERS} voters, these are {0}")]
+    #[error("a meta group must have 1 to {MAX_VOTERS} voters, but {0} are listed")]
     VoterCount(usize),
     /// An id twice.
-    #[error("voter {0} is named twice")]
+    #[error("voter {0} is listed twice")]
     VoterTwice(u64),
     /// This voter is not among them.
-    #[error("this is voter {0}, which is not among the voters")]
+    #[error("this is voter {0}, which is not in the voter list")]
     NotAVoter(u64),
     /// The numbers for founding do not fit each other.
     #[error(
-        "a cluster has 1 to {MAX_SHARDS} shards, 1 to 7 replicas of each, and at least as many initial nodes (at most {MAX_NODES}); asked for are {shards} shards, {replication} replicas, {initial_nodes} initial nodes"
+        "a cluster must have 1 to {MAX_SHARDS} shards, 1 to 7 replicas per shard, and at least as many initial \
+         nodes as replicas (at most {MAX_NODES}); the settings have {shards} shards, {replication} replicas and \
+         {initial_nodes} initial nodes"
     )]
     Founding {
         /// Shards asked for.
@@ -224,7 +229,7 @@ fn voters<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Voter>, D::E
         type Value = Vec<Voter>;
 
         fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-            f.write_str("voters as id=host:port/host:port, in a list or with commas")
+            f.write_str("voters as id=host:port/host:port, in a list or separated by commas")
         }
 
         fn visit_str<E: serde::de::Error>(self, text: &str) -> Result<Self::Value, E> {

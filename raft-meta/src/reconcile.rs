@@ -121,24 +121,24 @@ pub(crate) async fn run(group: &Group, published: &PublishedCatalog, founding: &
 /// Proposes a change once, and says in the log what came of it.
 pub(crate) async fn propose(group: &Group, change: &Change) {
     let step = match change {
-        Change::Found(_) => "found the cluster",
-        Change::CreateRegistry { .. } => "create a first registry",
+        Change::Found(_) => "bootstrap the cluster",
+        Change::CreateRegistry { .. } => "create an initial registry",
         Change::PlaceShards(_) => "place the shards",
-        Change::AdoptPlan { .. } => "plan to make the replicas anew of nodes that are away or damaged",
-        Change::GrantRepair { .. } => "let a damaged node give its data up",
-        Change::RetireNode { .. } => "retire a damaged node",
+        Change::AdoptPlan { .. } => "plan to rebuild the replicas of unreachable or corrupt nodes",
+        Change::GrantRepair { .. } => "approve discarding a corrupt node's data",
+        Change::RetireNode { .. } => "retire a corrupt node",
         Change::FinishMove { .. } => "finish a move",
         Change::DropMove { .. } => "drop a move",
-        Change::RaiseLevel { .. } => "raise the cluster's feature level, which all members know",
+        Change::RaiseLevel { .. } => "raise the cluster's feature level",
         _ => "change the catalog",
     };
     match group.write(codec::encode(change), PROPOSE).await {
         Ok((_, reply)) => match codec::decode::<Decision>(&reply) {
-            Ok(Decision::Refused(why)) => warn!(step, %why, "a step of the reconciler was refused"),
-            Ok(_) => info!(step, "a step of the reconciler is done"),
-            Err(error) => warn!(step, %error, "a step of the reconciler has an unreadable answer"),
+            Ok(Decision::Refused(why)) => warn!(step, %why, "reconciler step rejected"),
+            Ok(_) => info!(step, "reconciler step completed"),
+            Err(error) => warn!(step, %error, "failed to decode the result of a reconciler step"),
         },
-        Err(error) => warn!(step, %error, "a step of the reconciler was not confirmed"),
+        Err(error) => warn!(step, %error, "reconciler step not confirmed"),
     }
 }
 

@@ -209,7 +209,7 @@ async fn drain(mut serving: Serving) -> Result<(), Error> {
     match timeout(DRAIN, &mut serving).await {
         Ok(served) => served?.map_err(Error::Serve),
         Err(_) => {
-            warn!("calls to the meta service did not end in time, they are cut off");
+            warn!("meta service requests did not finish in time; aborting them");
             serving.abort();
             Ok(())
         }
@@ -274,7 +274,7 @@ impl Voting<'_> {
             metrics::gauge!("dnc_meta_disk_ill", "voter" => voter.to_string()).set(f64::from(u8::from(ill)));
         };
         self.disk.watch(host, &format!("voter {voter}"), &self.options.disk, tell).await;
-        info!(voter, "there is room on the disk again: the store is opened anew");
+        info!(voter, "disk space is available again; reopening the store");
     }
 
     /// Waits until the voter is to stop, says that it is not ready any more, and hands the leadership over.
@@ -283,7 +283,7 @@ impl Voting<'_> {
         self.ready.send_replace(false);
         if let Some(group) = host.group(GroupId::META).filter(Group::is_leader) {
             let taken_over = group.hand_over(HAND_OVER).await;
-            info!(voter = self.options.id, taken_over, "the leadership of the meta group was handed over");
+            info!(voter = self.options.id, taken_over, "attempted to transfer leadership of the meta group");
         }
     }
 
@@ -315,7 +315,7 @@ impl Voting<'_> {
         let started = host.start_group(GroupId::META, machine).await;
         let group = started.map_err(|error| published.too_old().map_or_else(|| error.into(), Error::TooOld))?;
         let (cluster, member) = (bootstrap.cluster_id(), bootstrap.member(self.me));
-        info!(voter = self.options.id, %cluster, member, "taking part in the meta group");
+        info!(voter = self.options.id, %cluster, member, "joined the meta group");
         let founding = Founding {
             cluster: bootstrap.cluster,
             log_key: rand::random(),
@@ -382,7 +382,7 @@ impl Voting<'_> {
                 && status.leader.is_some()
                 && published.catalog().founding.is_some()
             {
-                info!(voter = self.options.id, leader = status.leader.map(voter_of), "the meta voter is ready");
+                info!(voter = self.options.id, leader = status.leader.map(voter_of), "meta voter is ready");
                 self.ready.send_replace(true);
             }
             sleep(TICK).await;

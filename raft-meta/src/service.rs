@@ -145,7 +145,7 @@ impl Service {
         // What the caller says is repeated only in a bounded length.
         let theirs: String = theirs.chars().take(32).collect();
         Err(Status::failed_precondition(format!(
-            "this voter belongs to cluster {ours}, the caller to cluster {theirs}"
+            "this voter belongs to cluster {ours}, but the client belongs to cluster {theirs}"
         )))
     }
 
@@ -160,7 +160,7 @@ impl Service {
         ProtocolVersions::OURS.common(theirs).map_err(|why| Status::failed_precondition(why.to_string()))?;
         match request.metadata().get(CLUSTER_KEY) {
             None => Ok(()),
-            Some(value) => self.check_cluster(value.to_str().unwrap_or("that cannot be read")),
+            Some(value) => self.check_cluster(value.to_str().unwrap_or("(unreadable)")),
         }
     }
 
@@ -187,7 +187,7 @@ impl Service {
         let Some(node) = rebalancer::answering(&published.catalog(), recovery, lost, &self.inner.tls).await else {
             return Ok(None);
         };
-        let why = Refusal::BadRecovery(format!("node {node} answers the meta group, so it is not lost"));
+        let why = Refusal::BadRecovery(format!("node {node} is reachable from the meta group, so it is not lost"));
         self.outcome(Ok(codec::encode(&Decision::Refused(why)))).map(Some)
     }
 
@@ -231,7 +231,7 @@ impl MetaService for Service {
         }
         let _permit = self.inner.proposals.try_acquire().map_err(|_| {
             self.count("overloaded");
-            Status::resource_exhausted("too many proposals at once, try again")
+            Status::resource_exhausted("too many concurrent proposals; retry later")
         })?;
         let limit = Duration::from_millis(request.limit_ms.into()).min(MAX_WAIT);
         if let Change::Recover { id, lost, .. } = &change
@@ -330,14 +330,14 @@ fn now_ms() -> u64 {
 fn read_change(encoded: &[u8]) -> Result<Change, Status> {
     if encoded.len() > MAX_CHANGE_BYTES {
         return Err(Status::invalid_argument(format!(
-            "a change has at most {MAX_CHANGE_BYTES} bytes, this one has {}",
+            "the change has {} bytes, but the limit is {MAX_CHANGE_BYTES}",
             encoded.len()
         )));
     }
     match codec::decode(encoded).map(|change: Change| change.bare().1) {
-        Err(error) => Err(Status::invalid_argument(format!("not a change: {error}"))),
+        Err(error) => Err(Status::invalid_argument(format!("failed to decode the change: {error}"))),
         // Its cluster id must be the one that the voters agreed on.
-        Ok(Change::Found(_)) => Err(Status::invalid_argument("a cluster is founded by its own meta group")),
+        Ok(Change::Found(_)) => Err(Status::invalid_argument("only the meta group itself can bootstrap a cluster")),
         Ok(change) => Ok(change),
     }
 }
@@ -350,7 +350,7 @@ impl Watcher {
         let before = inner.watchers.fetch_add(1, Ordering::Relaxed);
         inner.show_watchers();
         if before >= MAX_WATCHERS {
-            return Err(Status::resource_exhausted("too many watchers, try another voter"));
+            return Err(Status::resource_exhausted("too many watchers; try another voter"));
         }
         Ok(watcher)
     }

@@ -73,7 +73,7 @@ impl Tls {
 
     async fn admit(&self, socket: TcpStream, port: Port, strangers: AnonymousPolicy) -> Option<Connection> {
         if let Err(error) = socket.set_nodelay(true) {
-            tracing::debug!(%error, "set TCP_NODELAY");
+            tracing::debug!(%error, "failed to set TCP_NODELAY");
         }
         let Some(shared) = &self.0 else { return Some(Connection::clear(socket)) };
         let from = socket.peer_addr().ok();
@@ -83,7 +83,7 @@ impl Tls {
             return Some(Connection::still_clear(socket, other));
         }
         let taken = timeout(HANDSHAKE, shared.take(socket, port, strangers)).await;
-        match taken.unwrap_or_else(|_| Err(io::Error::new(io::ErrorKind::TimedOut, "it said nothing in time"))) {
+        match taken.unwrap_or_else(|_| Err(io::Error::new(io::ErrorKind::TimedOut, "the TLS handshake timed out"))) {
             Ok(connection) => Some(connection),
             Err(error) => {
                 shared.refuse(from, port, &error);
@@ -170,14 +170,14 @@ impl Shared {
     }
 
     fn refuse(&self, from: Option<SocketAddr>, port: Port, error: &io::Error) {
-        let host = from.map_or_else(|| "somebody".into(), |from| from.ip().to_string());
+        let host = from.map_or_else(|| "an unknown host".into(), |from| from.ip().to_string());
         let why = refusal::why(error);
         match port {
             Port::Only(_) | Port::Internal(_) => {
-                self.complaints.say(&format!("a connection from {host} is refused: {why}"))
+                self.complaints.say(&format!("rejected a connection from {host}: {why}"))
             }
             // Anybody may knock there, and many do.
-            Port::Grpc | Port::Http => tracing::debug!(from = host, why, "a connection is refused"),
+            Port::Grpc | Port::Http => tracing::debug!(from = host, why, "rejected a connection"),
         }
     }
 }

@@ -43,19 +43,19 @@ pub struct Peer {
 #[derive(Debug, thiserror::Error)]
 pub enum UnreadableCertificate {
     /// Not PEM, or not a certificate in it.
-    #[error("not a certificate in PEM form")]
+    #[error("not a certificate in PEM format")]
     Pem(#[source] pem::Error),
     /// Not X.509.
     #[error("not an X.509 certificate")]
     X509(#[source] x509_cert::der::Error),
     /// There is none.
-    #[error("there is no certificate in it")]
+    #[error("no certificate found")]
     None,
 }
 
 /// A moment as people read it.
 pub(crate) fn moment(time: SystemTime) -> String {
-    Timestamp::try_from(time).map_or_else(|_| "at no time".into(), |time| time.strftime("%F %T UTC").to_string())
+    Timestamp::try_from(time).map_or_else(|_| "(invalid time)".into(), |time| time.strftime("%F %T UTC").to_string())
 }
 
 /// The host of a `host:port`.

@@ -41,11 +41,11 @@ pub(crate) struct Counted(Gauge);
 pub(crate) fn describe() {
     metrics::describe_gauge!(
         "dnc_clear_connections",
-        "clear connections that are open; tls.mode can be `required` once there are none"
+        "open plaintext connections; tls.mode can be set to `required` once there are none"
     );
     metrics::describe_counter!(
         "dnc_clear_connections_total",
-        "connections that were clear although this process has TLS"
+        "plaintext connections of a process that has TLS configured"
     );
     for other in [Other::Caller, Other::Process] {
         metrics::gauge!("dnc_clear_connections", "with" => other.word()).increment(0.0);
@@ -104,11 +104,11 @@ impl Drop for Counted {
 impl Shared {
     /// Names who still connects in the clear, now and then, to whoever wants to secure the cluster.
     pub(crate) fn tell_clear(&self, from: Option<SocketAddr>, other: Other) {
-        let host = from.map_or_else(|| "somebody".into(), |from| from.ip().to_string());
+        let host = from.map_or_else(|| "an unknown host".into(), |from| from.ip().to_string());
         let who = match other {
-            Other::Caller => "a caller",
-            Other::Process => "a process",
+            Other::Caller => "a client",
+            Other::Process => "a cluster process",
         };
-        self.clear.say(&format!("{who} at {host} connects in the clear, which ends with tls.mode = \"required\""));
+        self.clear.say(&format!("{who} at {host} connected in plaintext, which tls.mode = \"required\" will reject"));
     }
 }

@@ -22,14 +22,15 @@ use crate::{HANDSHAKE, Mode, Shared, Tls};
 /// The `host:port` of a URI.
 #[allow(clippy::result_large_err)]
 pub(crate) fn address_of(uri: &Uri) -> io::Result<String> {
-    let authority = uri.authority().ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "no host:port"))?;
+    let authority =
+        uri.authority().ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "the address has no host:port"))?;
     Ok(authority.to_string())
 }
 
 /// The host of a `host:port`, as certificates are held against it.
 pub(crate) fn server_name(address: &str) -> io::Result<ServerName<'static>> {
     let name = ServerName::try_from(host(address).to_owned());
-    name.map_err(|_| io::Error::new(io::ErrorKind::InvalidInput, format!("{address} names no host")))
+    name.map_err(|_| io::Error::new(io::ErrorKind::InvalidInput, format!("{address} has no valid host name")))
 }
 
 /// Connects, and has what is written sent at once.
@@ -53,12 +54,12 @@ impl Tls {
             && shared.mode == Mode::Permitted
             && refusal::is_by_no_tls(error)
         {
-            shared.clear.say(&format!("the {role} at {address} speaks no TLS yet: the connection is clear"));
+            shared.clear.say(&format!("the {role} at {address} does not use TLS yet; connecting in plaintext"));
             return Ok(Connection::still_clear(dial(address).await?, Other::Process));
         }
         opened.map_err(|error| {
             let why = refusal::why(&error);
-            shared.complaints.say(&format!("no connection to the {role} at {address}: {why}"));
+            shared.complaints.say(&format!("failed to connect to the {role} at {address}: {why}"));
             io::Error::new(error.kind(), why)
         })
     }

@@ -32,33 +32,34 @@ pub(crate) struct Contents {
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
     /// Some are given and others not.
-    #[error("of tls.cert, tls.key and tls.ca all are needed, or none; tls.{0} is missing")]
+    #[error("tls.{0} is missing: set all of tls.cert, tls.key and tls.ca, or none of them")]
     Missing(&'static str),
     /// A file cannot be read.
-    #[error("read {}", .0.display())]
+    #[error("failed to read {}", .0.display())]
     Read(PathBuf, #[source] io::Error),
     /// A file that should hold certificates does not.
-    #[error("read the certificates of tls.{0}")]
+    #[error("failed to read the certificates in tls.{0}")]
     Certificate(&'static str, #[source] UnreadableCertificate),
     /// There is no key in the file of the key.
-    #[error("tls.key holds no private key in PEM form")]
+    #[error("tls.key contains no private key in PEM format")]
     Key(#[source] rustls::pki_types::pem::Error),
     /// The certificate names no process.
     #[error(
-        "tls.cert names no process of a cluster: it needs a URI such as dnc://<cluster>/{}/<name>, as `dnc cert issue` gives it", .0.word()
+        "tls.cert does not identify a cluster process: it needs a URI such as dnc://<cluster>/{}/<name>, which \
+         `dnc cert issue` adds", .0.word()
     )]
     NamesNobody(Role),
     /// It names a process of another kind.
-    #[error("tls.cert is that of {0}, and this process is a {role}", role = .1.word())]
+    #[error("tls.cert identifies {0}, but this process is a {role}", role = .1.word())]
     WrongRole(Identity, Role),
     /// It is signed by nobody who is trusted.
-    #[error("tls.cert is signed by no CA of tls.ca, so others would not trust this process")]
+    #[error("tls.cert is not signed by any CA in tls.ca, so peers would not trust this process")]
     ForeignCa(#[source] rustls::Error),
     /// The parts do not make a whole: the key is another certificate's, say.
-    #[error("tls.cert, tls.key and tls.ca do not fit together")]
+    #[error("tls.cert, tls.key and tls.ca do not match")]
     Unfit(#[source] rustls::Error),
     /// The CAs cannot be trusted.
-    #[error("tls.ca holds nothing that can be trusted")]
+    #[error("tls.ca contains no usable CA certificate")]
     Authorities(#[source] rustls::server::VerifierBuilderError),
 }
 

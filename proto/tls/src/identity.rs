@@ -37,13 +37,14 @@ pub struct Identity {
 /// Text that names nobody.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{0:?} does not name a process: that is written dnc://<cluster>/<meta|node|router|operator>/<name>, with names of letters, digits, '-', '_' and '.'"
+    "invalid process identity {0:?}: expected dnc://<cluster>/<meta|node|router|operator>/<name>, with names of \
+     letters, digits, '-', '_' and '.'"
 )]
 pub struct BadIdentity(pub String);
 
 /// Text that is no role.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is no role; there are meta, node, router and operator")]
+#[error("invalid role {0:?}: expected meta, node, router or operator")]
 pub struct BadRole(pub String);
 
 /// Whether it can be a name of a cluster or a process.

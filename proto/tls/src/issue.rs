@@ -58,28 +58,28 @@ pub struct Holder<'a> {
 #[derive(Debug, thiserror::Error)]
 pub enum IssueError {
     /// Not a name.
-    #[error("a name has 1 to 64 letters, digits, '-', '_' and '.'; this is {0:?}")]
+    #[error("invalid name {0:?}: must be 1 to 64 letters, digits, '-', '_' or '.'")]
     Name(String),
     /// Without one nobody could hold the process against its certificate.
-    #[error("a {0} needs the host names or addresses at which it is reached")]
+    #[error("a {0} certificate needs the host names or IP addresses at which the process is reached")]
     NoHost(Role),
     /// Not a host.
-    #[error("{0:?} is neither a host name nor an address")]
+    #[error("{0:?} is not a host name or IP address")]
     Host(String),
     /// The certificate of the CA cannot be read.
-    #[error("read the certificate of the CA")]
+    #[error("failed to read the CA certificate")]
     Unreadable(#[from] UnreadableCertificate),
     /// The certificate is not of a CA that was made for a cluster.
-    #[error("this is not the certificate of a CA that `dnc cert ca` or the chart made")]
+    #[error("this is not a CA certificate created by `dnc cert ca` or the Helm chart")]
     NotOurs,
     /// What it would sign nobody could hold against its certificate.
-    #[error("the key of the CA is not that of its certificate")]
+    #[error("the CA key does not match the CA certificate")]
     OtherKey,
     /// Not a request for a certificate, or not signed by the key that it is for.
-    #[error("read the request for a certificate")]
+    #[error("invalid certificate signing request")]
     Request(#[source] rcgen::Error),
     /// The key cannot be read, or a name cannot stand in a certificate.
-    #[error("make a certificate")]
+    #[error("failed to create the certificate")]
     Make(#[from] rcgen::Error),
 }
 

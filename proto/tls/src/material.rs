@@ -123,13 +123,14 @@ impl Material {
         let (now, own) = (SystemTime::now(), &self.own);
         if now > own.not_after {
             tracing::error!(
-                "the certificate of this process, {}, has expired at {}: others refuse it until tls.cert is renewed",
+                "the certificate of this process, {}, expired at {}: peers will reject it until tls.cert is renewed",
                 self.identity,
                 moment(own.not_after)
             );
         } else if now < own.not_before {
             tracing::error!(
-                "the certificate of this process, {}, is valid from {} on, and this machine's clock says {}: one of them is wrong",
+                "the certificate of this process, {}, is not valid until {}, and this machine's clock shows {}: \
+                 check the clock and the certificate",
                 self.identity,
                 moment(own.not_before),
                 moment(now)

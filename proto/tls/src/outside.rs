@@ -63,7 +63,7 @@ impl CaFile {
             Ok(stream)
         });
         let stream = held.map_err(|error| {
-            io::Error::new(error.kind(), format!("no connection to {address}: {}", refusal::why(&error)))
+            io::Error::new(error.kind(), format!("failed to connect to {address}: {}", refusal::why(&error)))
         })?;
         Ok(Connection::secured(stream, None))
     }
@@ -79,7 +79,10 @@ impl CaFile {
 
     async fn config(&self) -> io::Result<rustls::ClientConfig> {
         let unusable = |why: String| {
-            io::Error::new(io::ErrorKind::InvalidInput, format!("read the CA file {}: {why}", self.path.display()))
+            io::Error::new(
+                io::ErrorKind::InvalidInput,
+                format!("failed to read the CA file {}: {why}", self.path.display()),
+            )
         };
         let text = tokio::fs::read(&self.path).await.map_err(|why| unusable(why.to_string()))?;
         let authorities = Certificate::read_all(&text).map_err(|why| unusable(chain(&why)))?;

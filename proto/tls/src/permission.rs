@@ -13,7 +13,8 @@ pub fn only(roles: &[Role], peer: Option<&Peer>) -> Result<(), Status> {
             let roles: Vec<&str> = roles.iter().map(|role| role.word()).collect();
             let (who, roles) = (&peer.identity, roles.join(", "));
             Err(Status::permission_denied(format!(
-                "this is for certificates of these roles: {roles}; the caller's is that of {who}"
+                "this request requires a certificate with one of these roles: {roles}; the client's certificate \
+                 identifies it as {who}"
             )))
         }
         _ => Ok(()),

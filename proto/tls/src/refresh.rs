@@ -55,7 +55,7 @@ impl Shared {
         let found = read.as_ref().map(Clone::clone).map_err(ToString::to_string);
         match read.and_then(|contents| Material::of(contents, self.roles)) {
             Ok(material) => {
-                tracing::info!(certificate = %material.own, "changed TLS files are in use from the next connection on");
+                tracing::info!(certificate = %material.own, "reloaded the TLS files; new connections will use them");
                 material.complain();
                 self.current.store(Arc::new(material));
                 *refused = Refused::default();
@@ -74,7 +74,7 @@ impl Refused {
             *self = Refused { found: Some(found), told: false };
         } else if !self.told {
             self.told = true;
-            tracing::error!("changed TLS files are not taken, and those of before stay in use: {}", chain(why));
+            tracing::error!("failed to reload the TLS files; keeping the previous ones: {}", chain(why));
         }
     }
 }

@@ -25,11 +25,11 @@ pub(crate) struct LogLimiter {
 /// A certificate of a CA that is trusted, whose holder is wrong here all the same.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Refused {
-    #[error("its certificate names no process of a cluster")]
+    #[error("the peer's certificate does not identify a cluster process")]
     NamesNobody,
-    #[error("its certificate is that of {0}, and this process belongs to cluster {1}")]
+    #[error("the peer's certificate identifies it as {0}, but this process belongs to cluster {1}")]
     OtherCluster(Identity, String),
-    #[error("its certificate is that of {0}, and here only these speak: {1}")]
+    #[error("the peer's certificate identifies it as {0}, but this connection requires one of these roles: {1}")]
     WrongRole(Identity, String),
 }
 
@@ -73,13 +73,14 @@ pub(crate) fn why(error: &io::Error) -> String {
     let Some(tls) = tls_error(error) else { return error.to_string() };
     match tls {
         Error::InvalidCertificate(certificate) => of_certificate(certificate),
-        Error::NoCertificatesPresented => "it shows no certificate".into(),
-        Error::InvalidMessage(_) => "it speaks in the clear, or no TLS 1.3".into(),
-        Error::PeerIncompatible(_) => "it does not speak TLS 1.3".into(),
+        Error::NoCertificatesPresented => "the peer presented no certificate".into(),
+        Error::InvalidMessage(_) => "the peer uses plaintext, or a protocol other than TLS 1.3".into(),
+        Error::PeerIncompatible(_) => "the peer does not support TLS 1.3".into(),
         Error::NoApplicationProtocol | Error::AlertReceived(AlertDescription::NoApplicationProtocol) => {
-            "it speaks another protocol; gRPC and REST have a port each, usually 7400 and 7480".into()
+            "the peer uses another protocol; gRPC and REST have separate ports, by default 7400 and 7480".into()
         }
-        other => by_the_other(error).map_or_else(|| other.to_string(), |why| format!("it refuses us: {why}")),
+        other => by_the_other(error)
+            .map_or_else(|| other.to_string(), |why| format!("the peer rejected this process's certificate: {why}")),
     }
 }
 
@@ -88,17 +89,17 @@ pub(crate) fn by_the_other(error: &io::Error) -> Option<&'static str> {
     let Error::AlertReceived(alert) = tls_error(error)? else { return None };
     Some(match alert {
         AlertDescription::CertificateExpired => {
-            "it has expired or is not valid yet; renew tls.cert, or set the clock right, here or there"
+            "it has expired or is not valid yet; renew tls.cert, or check the clocks of both machines"
         }
         AlertDescription::UnknownCA => {
-            "it is signed by no CA that is trusted there; see tls.ca there and tls.cert here"
+            "it is not signed by a CA that the peer trusts; check the peer's tls.ca and the local tls.cert"
         }
-        AlertDescription::CertificateRequired => "none was shown",
+        AlertDescription::CertificateRequired => "no certificate was presented",
         AlertDescription::BadCertificate
         | AlertDescription::UnsupportedCertificate
         | AlertDescription::CertificateUnknown
         | AlertDescription::DecryptError
-        | AlertDescription::AccessDenied => "it is not accepted there; the log there says why",
+        | AlertDescription::AccessDenied => "see the peer's log for the reason",
         _ => return None,
     })
 }
@@ -108,27 +109,31 @@ fn tls_error(error: &io::Error) -> Option<&Error> {
 }
 
 fn of_certificate(error: &CertificateError) -> String {
-    let clock = || format!("this machine's clock says {}", moment(SystemTime::now()));
+    let clock = || format!("this machine's clock shows {}", moment(SystemTime::now()));
     match error {
-        CertificateError::Expired => format!("its certificate has expired; {}", clock()),
+        CertificateError::Expired => format!("the peer's certificate has expired; {}", clock()),
         CertificateError::ExpiredContext { not_after, .. } => {
-            format!("its certificate has expired at {}; {}", of_unix(*not_after), clock())
+            format!("the peer's certificate expired at {}; {}", of_unix(*not_after), clock())
         }
         CertificateError::NotValidYet => {
-            format!("its certificate is not valid yet; {}, which may be wrong", clock())
+            format!("the peer's certificate is not valid yet; {}, which may be wrong", clock())
         }
         CertificateError::NotValidYetContext { not_before, .. } => {
-            format!("its certificate is valid from {} on; {}, which may be wrong", of_unix(*not_before), clock())
+            format!(
+                "the peer's certificate is not valid until {}; {}, which may be wrong",
+                of_unix(*not_before),
+                clock()
+            )
         }
         // CAs of one cluster have the same name: then only the signature tells them apart.
         CertificateError::UnknownIssuer | CertificateError::BadSignature => {
-            "its certificate is signed by no CA that is trusted here (tls.ca)".into()
+            "the peer's certificate is not signed by a trusted CA (tls.ca)".into()
         }
-        CertificateError::NotValidForName => "its certificate does not name this host".into(),
+        CertificateError::NotValidForName => "the peer's certificate is not valid for the requested host".into(),
         CertificateError::NotValidForNameContext { expected, presented } => {
-            format!("its certificate does not name {}, but {}", expected.to_str(), presented.join(", "))
+            format!("the peer's certificate is not valid for {}, only for {}", expected.to_str(), presented.join(", "))
         }
-        other => format!("its certificate is no good: {other}"),
+        other => format!("the peer's certificate is invalid: {other}"),
     }
 }
 

@@ -108,11 +108,11 @@ async fn whoever_has_another_role_cluster_or_ca_is_refused() {
     // One company, one CA, two clusters: as if `dnc cert` had made them.
     let stranger = process(&folder, &authority("one"), Role::Node, "stranger");
     let why = asked(&stranger, address, Role::Node).await.expect_err("foreign").to_string();
-    assert!(why.contains("signed by no CA that is trusted here"), "{why}");
+    assert!(why.contains("not signed by a trusted CA"), "{why}");
 
     let node = process(&folder, &ca, Role::Node, "node");
     let why = asked(&node, address, Role::Meta).await.expect_err("a node is no voter").to_string();
-    assert!(why.contains("dnc://one/node/here") && why.contains("only these speak: meta"), "{why}");
+    assert!(why.contains("dnc://one/node/here") && why.contains("one of these roles: meta"), "{why}");
     let mut plain = TcpStream::connect(address).await.expect("connects");
     plain.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await.expect("written");
     let mut said = Vec::new();
@@ -127,12 +127,12 @@ async fn a_certificate_is_good_for_its_hosts_alone_and_only_for_its_time() {
     let elsewhere = written(&folder, "elsewhere", &issue(&ca, Role::Node, "x", "127.0.0.9"), &[&ca]);
     let address = serve(Tls::load(&elsewhere, &Role::ALL).expect("good files"), NODES).await;
     let why = asked(&node, address, Role::Node).await.expect_err("another host").to_string();
-    assert!(why.contains("does not name 127.0.0.1"), "{why}");
+    assert!(why.contains("is not valid for 127.0.0.1"), "{why}");
 
     let now = SystemTime::now();
     let hosts = ["127.0.0.1".to_owned()];
     for (from, until, told) in
-        [(now - DAY * 2, now - DAY, "has expired at 20"), (now + DAY, now + DAY * 2, "this machine's clock says 20")]
+        [(now - DAY * 2, now - DAY, "expired at 20"), (now + DAY, now + DAY * 2, "this machine's clock shows 20")]
     {
         let issued = ca.issue_between(Role::Node, "late", &hosts, from, until).expect("a certificate");
         let files = written(&folder, "late", &issued, &[&ca]);
@@ -154,14 +154,14 @@ fn files_that_make_no_identity_are_refused_in_words() {
     assert!(!Tls::load(&Files::default(), &[Role::Node]).expect("clear").is_on());
     let without_key = Files { key: "".into(), ..good.clone() };
     assert!(matches!(Tls::load(&without_key, &[Role::Node]), Err(LoadError::Missing("key"))));
-    assert!(refused(&Files { ca: "/nowhere".into(), ..good.clone() }).starts_with("read /nowhere"));
+    assert!(refused(&Files { ca: "/nowhere".into(), ..good.clone() }).starts_with("failed to read /nowhere"));
     assert!(refused(&Files { key: good.cert.clone(), ..good.clone() }).contains("no private key"));
     let other = written(&folder, "b", &issue(&ca, Role::Node, "b", "b.example"), &[&ca]);
-    assert!(refused(&Files { key: other.key, ..good.clone() }).contains("do not fit together"));
+    assert!(refused(&Files { key: other.key, ..good.clone() }).contains("do not match"));
     let foreign = written(&folder, "c", &issued, &[&authority("one")]);
-    assert!(refused(&foreign).contains("signed by no CA of tls.ca"));
+    assert!(refused(&foreign).contains("not signed by any CA in tls.ca"));
     let why = super::chain(&Tls::load(&good, &[Role::Meta]).expect_err("refused"));
-    assert_eq!(why, "tls.cert is that of dnc://one/node/a, and this process is a meta");
+    assert_eq!(why, "tls.cert identifies dnc://one/node/a, but this process is a meta");
 }
 
 #[tokio::test]
@@ -199,11 +199,11 @@ async fn a_caller_from_outside_needs_the_ca_alone() {
     let mut connection = trusted.connect(&address, Protocol::Grpc).await.expect("connected");
     assert_eq!(exchange(&mut connection).await.expect("an answer"), 2);
     let why = trusted.connect(&address, Protocol::Http).await.expect_err("gRPC is spoken there").to_string();
-    assert!(why.contains("gRPC and REST have a port each"), "{why}");
+    assert!(why.contains("gRPC and REST have separate ports"), "{why}");
     fs::write(folder.path().join("foreign.ca"), authority("one").pem()).expect("written");
     let foreign = CaFile::new(folder.path().join("foreign.ca"));
     let why = foreign.connect(&address, Protocol::Grpc).await.expect_err("foreign").to_string();
-    assert!(why.contains("signed by no CA"), "{why}");
+    assert!(why.contains("not signed by a trusted CA"), "{why}");
 }
 
 #[tokio::test]

@@ -68,7 +68,7 @@ impl Trust {
         self.look = look;
         let current = self.shared.current.load_full();
         let checked = if SystemTime::now() > self.peer.ends() {
-            Err("its certificate has expired".to_owned())
+            Err("the peer's certificate has expired".to_owned())
         } else if Arc::ptr_eq(&current, &self.judged_by) {
             Ok(())
         } else {
@@ -76,7 +76,7 @@ impl Trust {
         };
         self.judged_by = current;
         checked.map_err(|why| {
-            self.shared.complaints.say(&format!("a connection with {} ends: {why}", self.peer.identity));
+            self.shared.complaints.say(&format!("closing a connection with {}: {why}", self.peer.identity));
             io::Error::new(io::ErrorKind::PermissionDenied, why)
         })
     }
@@ -87,7 +87,7 @@ impl Trust {
             && let Err(error) = read
             && let Some(why) = refusal::by_the_other(error)
         {
-            self.shared.complaints.say(&format!("{to} refuses the certificate of this process: {why}"));
+            self.shared.complaints.say(&format!("{to} rejected this process's certificate: {why}"));
         }
     }
 }

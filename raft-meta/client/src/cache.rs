@@ -51,7 +51,7 @@ pub struct CatalogSnapshot {
 
 /// A catalog of another cluster was offered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("this process belongs to cluster {ours:032x}, the catalog offered to cluster {theirs:032x}")]
+#[error("this process belongs to cluster {ours:032x}, but the offered catalog belongs to cluster {theirs:032x}")]
 pub struct OtherCluster {
     /// The cluster that this process belongs to.
     pub ours: u128,
@@ -69,13 +69,13 @@ pub enum NotTaken {
     #[error(transparent)]
     TooOld(#[from] TooOld),
     /// It is none.
-    #[error("a catalog cannot be read")]
+    #[error("failed to decode the catalog")]
     Unreadable(#[from] CodecError),
 }
 
 /// What was waited for did not come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the catalog did not become what was waited for within {limit:?}, it is at revision {revision}")]
+#[error("the catalog did not reach the expected state within {limit:?}; it is at revision {revision}")]
 pub struct TimedOut {
     /// How long it was waited for.
     pub limit: Duration,

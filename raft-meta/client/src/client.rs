@@ -92,7 +92,7 @@ struct State {
 #[derive(Debug, thiserror::Error)]
 pub enum ProposeError {
     /// No voter gave an answer in time. The change may be made, now or later, or never; it is safe to propose it again.
-    #[error("the meta group gave no answer within {limit:?}; last: {last}")]
+    #[error("the meta group did not respond within {limit:?}; last error: {last}")]
     TimedOut {
         /// How long it was tried.
         limit: Duration,
@@ -100,7 +100,7 @@ pub enum ProposeError {
         last: String,
     },
     /// Asking again cannot help: the change is not one, or the voter belongs to another cluster. Surely not done.
-    #[error("the meta group refuses to take the change: {0}")]
+    #[error("the meta group rejected the change: {0}")]
     Rejected(String),
 }
 
@@ -203,8 +203,8 @@ impl MetaClient {
                 warn!(
                     ?answer,
                     of,
-                    "too few addresses of meta voters answer to tell which cluster this process belongs to; see \
-                    that they are those of today's voters"
+                    "too few meta voters are reachable to determine which cluster this process belongs to; check \
+                     that the configured voter addresses are current"
                 );
                 told = true;
             }
@@ -223,7 +223,7 @@ impl MetaClient {
     /// How the voters stand: by the word of the one that leads, or else of one that knows who does, or of whichever answers.
     pub async fn voters(&self) -> Result<VotersResponse, String> {
         if self.inner.addresses.is_empty() {
-            return Err("no voter is configured".into());
+            return Err("no meta voter is configured".into());
         }
         let asked = self.inner.addresses.iter().map(|address| async move {
             let mut service = self.service(address)?;
@@ -231,7 +231,7 @@ impl MetaClient {
             match answer {
                 Ok(Ok(response)) => Ok((response.into_inner(), self.round_trip_us(address).await)),
                 Ok(Err(status)) => Err(format!("{address}: {}", describe(&status))),
-                Err(_) => Err(format!("{address}: no answer in time")),
+                Err(_) => Err(format!("{address}: request timed out")),
             }
         });
         let (told, silent): (Vec<_>, Vec<_>) = join_all(asked).await.into_iter().partition(Result::is_ok);
@@ -260,7 +260,7 @@ impl MetaClient {
         if let Some(leader) = self.inner.state.lock().leader.clone() {
             prefer(&mut order, leader);
         }
-        let mut last = String::from("no voter is configured");
+        let mut last = String::from("no meta voter is configured");
         let mut followed = false;
         while let Some(address) = order.pop() {
             let mut hint = None;
@@ -277,7 +277,7 @@ impl MetaClient {
                 Err(Attempt::NotLeader(leader)) => {
                     last = match &leader {
                         Some(leader) => format!("{address}: the leader is {leader}"),
-                        None => format!("{address}: knows no leader"),
+                        None => format!("{address}: no known leader"),
                     };
                     hint = leader.filter(|leader| *leader != address);
                 }
@@ -323,19 +323,18 @@ impl MetaClient {
         };
         let response = timeout_at(until, answer)
             .await
-            .map_err(|_| Attempt::Failed("no answer in time".into()))?
+            .map_err(|_| Attempt::Failed("request timed out".into()))?
             .map_err(|status| match status.code() {
                 Code::FailedPrecondition | Code::PermissionDenied => Attempt::Refused(status.message().to_owned()),
                 Code::InvalidArgument => Attempt::Rejected(status.message().to_owned()),
                 _ => Attempt::Failed(describe(&status)),
             })?;
         match response.into_inner().outcome {
-            Some(Outcome::Decision(decision)) => {
-                codec::decode(&decision).map_err(|error| Attempt::Failed(format!("unreadable decision: {error}")))
-            }
+            Some(Outcome::Decision(decision)) => codec::decode(&decision)
+                .map_err(|error| Attempt::Failed(format!("failed to decode the decision: {error}"))),
             Some(Outcome::NotLeader(leader)) => Err(Attempt::NotLeader(Some(leader).filter(|l| !l.is_empty()))),
             Some(Outcome::Unknown(why)) => Err(Attempt::Failed(format!("outcome unknown: {why}"))),
-            None => Err(Attempt::Failed("an answer without an outcome".into())),
+            None => Err(Attempt::Failed("the response has no outcome".into())),
         }
     }
 
@@ -355,7 +354,7 @@ impl MetaClient {
         let mut service = self.service(address).map_err(Status::unavailable)?;
         let response = timeout(OPEN_WATCH, service.watch(request))
             .await
-            .map_err(|_| Status::deadline_exceeded("no answer in time"))??;
+            .map_err(|_| Status::deadline_exceeded("request timed out"))??;
         Ok(response.into_inner())
     }
 

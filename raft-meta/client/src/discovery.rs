@@ -20,7 +20,8 @@ pub struct DiscoveryReply {
 /// The addresses lead to several clusters, and to none of them most.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "these addresses lead to different clusters, and no cluster has most of them: {0}; give the addresses of one cluster"
+    "the voter addresses point to different clusters, and no cluster has a majority of them: {0}; configure the \
+     addresses of one cluster"
 )]
 pub struct SeveralClusters(String);
 

@@ -29,17 +29,17 @@ const COMPLAIN: Duration = Duration::from_secs(10);
 /// Why listening to a voter ended.
 #[derive(Debug, thiserror::Error)]
 enum Ended {
-    #[error("the watch cannot be opened: {0}")]
+    #[error("failed to open the watch: {0}")]
     NotOpened(String),
     #[error("{0}")]
     Refused(String),
-    #[error("the watch broke: {0}")]
+    #[error("the watch failed: {0}")]
     Broken(String),
     #[error("the voter closed the watch")]
     Closed,
-    #[error("the voter said nothing for {SILENCE:?}")]
+    #[error("the voter sent nothing for {SILENCE:?}")]
     Silent,
-    #[error("it is time to try another voter")]
+    #[error("periodic switch to another voter")]
     Stayed,
     #[error(transparent)]
     Misfit(#[from] Misfit),
@@ -55,7 +55,7 @@ struct Contact {
 #[derive(Debug, thiserror::Error)]
 pub enum Misfit {
     /// A change from a revision that is not ours.
-    #[error("a change from revision {from} came while the catalog is at {have}")]
+    #[error("received a change from revision {from}, but the local catalog is at revision {have}")]
     Gap {
         /// The change's revision.
         from: u64,
@@ -63,10 +63,10 @@ pub enum Misfit {
         have: u64,
     },
     /// A change that changes nothing here: this program reads it otherwise than the voters do.
-    #[error("the change after revision {0} has no effect here")]
+    #[error("the change after revision {0} has no effect on the local catalog")]
     WithoutEffect(u64),
     /// A change of another release, or a damaged one.
-    #[error("unreadable event")]
+    #[error("failed to decode an event")]
     Unreadable(#[from] CodecError),
     /// A catalog that is not ours to follow.
     #[error(transparent)]
@@ -81,7 +81,8 @@ pub enum NotOne {
     Voters(#[from] SeveralClusters),
     /// The voters are of another cluster than the nodes that told the catalog.
     #[error(
-        "the meta voters belong to cluster {theirs}, and the nodes to cluster {ours}: give the addresses of one cluster"
+        "the meta voters belong to cluster {theirs}, but the nodes belong to cluster {ours}: configure the \
+         addresses of one cluster"
     )]
     Nodes {
         /// The nodes' cluster.
@@ -99,7 +100,12 @@ pub async fn follow(client: MetaClient, cache: CatalogCache, stop: CancellationT
         if client.cluster().is_none() && !client.addresses().is_empty() {
             let (ClusterId(cluster), others) = client.find_cluster().await?;
             for (voter, theirs) in others {
-                warn!(voter, %theirs, ours = %ClusterId(cluster), "this address leads to another cluster, and is ignored");
+                warn!(
+                    voter,
+                    %theirs,
+                    ours = %ClusterId(cluster),
+                    "ignoring a voter address that points to another cluster"
+                );
                 useless.insert(voter);
             }
             cache
@@ -127,9 +133,9 @@ async fn follow_for_ever(client: &MetaClient, cache: &CatalogCache, mut useless:
             if matches!(why, Ended::Stayed) {
                 continue;
             }
-            debug!(voter = address, %why, "a meta voter cannot be followed, trying another");
+            debug!(voter = address, %why, "failed to watch a meta voter; trying another");
             if matches!(why, Ended::Refused(_)) && useless.insert(address.clone()) {
-                warn!(voter = address, %why, "this meta voter refuses this process, and is ignored");
+                warn!(voter = address, %why, "ignoring a meta voter that rejects this process");
             }
             contact.missed(&address, &why);
             sleep(backoff.next_delay()).await;
@@ -149,7 +155,7 @@ async fn listen(client: &MetaClient, cache: &CatalogCache, address: &str, contac
         Err(status) if status.code() == Code::FailedPrecondition => return Ended::Refused(status.message().to_owned()),
         Err(status) => return Ended::NotOpened(describe(&status)),
     };
-    debug!(voter = address, revision, "following a meta voter");
+    debug!(voter = address, revision, "watching a meta voter");
     let leave_at = Instant::now() + STAY.mul_f64(rand::random_range(0.5..=1.0));
     loop {
         let event = match timeout(SILENCE, events.message()).await {
@@ -174,13 +180,13 @@ impl Contact {
     fn heard(&mut self) {
         self.last = Instant::now();
         if std::mem::take(&mut self.told) {
-            info!("the meta group is followed again");
+            info!("reconnected to the meta group");
         }
     }
 
     fn missed(&mut self, voter: &str, why: &Ended) {
         if !self.told && self.last.elapsed() >= COMPLAIN {
-            warn!(voter, %why, "no meta voter can be followed, the catalog stays as it is known here");
+            warn!(voter, %why, "no meta voter is reachable; using the last known catalog");
             self.told = true;
         }
     }

@@ -34,7 +34,7 @@ const MAX_MESSAGE: usize = 16 << 20;
 #[allow(clippy::result_large_err)] // tonic's own error type.
 pub fn connect(tls: &Tls, address: &str) -> Result<NodeChannel, Status> {
     let endpoint = Endpoint::from_shared(format!("http://{address}"))
-        .map_err(|error| Status::unavailable(format!("address {address}: {error}")))?;
+        .map_err(|error| Status::unavailable(format!("invalid address {address}: {error}")))?;
     let endpoint = endpoint
         .connect_timeout(CONNECT)
         .tcp_nodelay(true)

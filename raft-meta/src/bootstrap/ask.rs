@@ -84,30 +84,38 @@ pub(crate) async fn settle(
         ready.send_if_modified(|ready| std::mem::replace(ready, step == Step::New) != *ready);
         match step {
             Step::Found(joined) => {
-                info!(voter = me.voter, cluster = %joined.bootstrap.cluster_id(), "all voters are here, this is the cluster");
+                info!(
+                    voter = me.voter,
+                    cluster = %joined.bootstrap.cluster_id(),
+                    "all voters are present; bootstrapping the cluster"
+                );
                 return Ok(joined);
             }
             Step::Adopt(joined) => {
-                info!(voter = me.voter, cluster = %joined.bootstrap.cluster_id(), "joining the cluster that the other voters know");
+                info!(
+                    voter = me.voter,
+                    cluster = %joined.bootstrap.cluster_id(),
+                    "joining the existing cluster of the other voters"
+                );
                 return Ok(joined);
             }
             Step::Refuse(refused) => return Err(refused.into()),
             Step::Wait(missing) if complains => {
-                info!(voter = me.voter, ?missing, "waiting for the other voters before the cluster can begin");
+                info!(voter = me.voter, ?missing, "waiting for the other voters before bootstrapping the cluster");
             }
             Step::Lost if complains => {
                 warn!(
                     voter = me.voter,
-                    "the data folder of this voter was lost, so it has forgotten votes and log entries; \
-                     it begins anew once it is told to: dnc cluster replace-voter {}",
+                    "this voter lost its data directory, including its votes and log entries, and is not \
+                     participating; to replace it, run: dnc cluster replace-voter {}",
                     me.voter
                 );
             }
             Step::New if complains => {
                 info!(
                     voter = me.voter,
-                    "this voter does not belong to the cluster that the others have; it takes part once it is told to, and all \
-                     others know of it: dnc cluster add-voter {}",
+                    "this voter is waiting to be added to the cluster; once it is in the --voters list of all \
+                     other voters, run: dnc cluster add-voter {}",
                     me.voter
                 );
             }
@@ -123,7 +131,7 @@ pub(crate) async fn settle(
 async fn hello(me: Identity, peer: u64, mut service: MetaServiceClient<Channel>) -> (u64, Heard) {
     let request = HelloRequest { voter: me.voter, incarnation: to_text(me.incarnation) };
     let heard = match timeout(ANSWER, service.hello(request)).await {
-        Err(_) => Err("no answer in time".into()),
+        Err(_) => Err("request timed out".into()),
         Ok(Err(status)) => Err(describe(&status)),
         Ok(Ok(response)) => Ok(response.into_inner()),
     };
@@ -139,7 +147,7 @@ pub(crate) fn read(peer: u64, heard: Heard) -> Answer {
     if response.voter != peer {
         return Answer::AnotherVoter(response.voter);
     }
-    told(response).unwrap_or_else(|| Answer::Silent("an answer that cannot be read".into()))
+    told(response).unwrap_or_else(|| Answer::Silent("failed to decode the response".into()))
 }
 
 fn told(response: HelloResponse) -> Option<Answer> {

@@ -73,7 +73,8 @@ pub(crate) enum Step {
 pub enum Refused {
     /// Its place was taken.
     #[error(
-        "voter {voter} was replaced: cluster {cluster:032x} goes on without this data folder, for good. Start the voter with the folder that took its place, or with an empty one"
+        "voter {voter} was replaced: cluster {cluster:032x} will never accept this data directory again; start \
+         the voter with the directory that replaced it, or with an empty one"
     )]
     Replaced {
         /// This voter.
@@ -83,7 +84,8 @@ pub enum Refused {
     },
     /// The group goes on without it.
     #[error(
-        "voter {voter} was removed: cluster {cluster:032x} goes on without it. Take it off the voters' lists; or, if it is to take part again, start it with an empty data folder, then: dnc cluster add-voter {voter}"
+        "voter {voter} was removed from cluster {cluster:032x}; remove it from the voter lists, or, to add it \
+         again, start it with an empty data directory and run: dnc cluster add-voter {voter}"
     )]
     Removed {
         /// This voter.
@@ -93,7 +95,8 @@ pub enum Refused {
     },
     /// It has the data folder of another cluster.
     #[error(
-        "the data folder of voter {voter} belongs to cluster {cluster}, and the other voters to cluster {theirs}: give it the addresses of its own cluster's voters, or an empty folder"
+        "the data directory of voter {voter} belongs to cluster {cluster}, but the other voters belong to cluster \
+         {theirs}: configure the addresses of its own cluster's voters, or use an empty directory"
     )]
     OtherCluster {
         /// This voter.
@@ -105,7 +108,8 @@ pub enum Refused {
     },
     /// Two peers belong to two clusters.
     #[error(
-        "voter {one} belongs to cluster {cluster:032x}, voter {other} to cluster {other_cluster:032x}; these voters do not belong together"
+        "voter {one} belongs to cluster {cluster:032x}, but voter {other} belongs to cluster \
+         {other_cluster:032x}; list only the voters of one cluster"
     )]
     TwoClusters {
         /// A peer.
@@ -158,15 +162,15 @@ pub(crate) fn decide(me: Identity, configured: &BTreeSet<u64>, answers: &BTreeMa
         let why = match answers.get(peer) {
             // Else two clusters could begin, and one voter take part in the founding of both.
             Some(Answer::Fresh { configured: theirs, .. }) if !theirs.is_empty() && theirs != configured => {
-                format!("it was started with other voters: {}", named(theirs))
+                format!("it was started with a different voter list: {}", named(theirs))
             }
             Some(Answer::Fresh { incarnation, .. }) => {
                 voters.insert(*peer, *incarnation);
                 continue;
             }
-            Some(Answer::AnotherVoter(other)) => format!("voter {other} answers at its address"),
+            Some(Answer::AnotherVoter(other)) => format!("voter {other} responds at its address"),
             Some(Answer::Silent(why)) => why.clone(),
-            Some(Answer::Bootstrapped(_)) | None => "not asked".to_owned(),
+            Some(Answer::Bootstrapped(_)) | None => "not contacted".to_owned(),
         };
         missing.insert(*peer, why);
     }

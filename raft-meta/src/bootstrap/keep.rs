@@ -17,13 +17,13 @@ const SINCE: &[u8] = b"meta/since";
 #[derive(Debug, thiserror::Error)]
 pub enum KeepError {
     /// The store failed.
-    #[error("keep the voter's identity")]
+    #[error("failed to access the voter's stored identity")]
     Store(#[from] StoreError),
     /// It holds something else under our keys.
-    #[error("read what the voter keeps")]
+    #[error("failed to decode the voter's stored state")]
     Unreadable(#[from] CodecError),
     /// The folder of another voter.
-    #[error("this data folder belongs to voter {theirs}, and this is voter {ours}")]
+    #[error("this data directory belongs to voter {theirs}, but this is voter {ours}")]
     OtherVoter {
         /// Whom it belongs to.
         theirs: u64,

@@ -35,13 +35,13 @@ pub struct Issuer {
 #[derive(Debug, thiserror::Error)]
 pub enum IssuerError {
     /// A file cannot be read.
-    #[error("read {}", .0.display())]
+    #[error("failed to read {}", .0.display())]
     Read(PathBuf, #[source] io::Error),
     /// The CA cannot issue it.
-    #[error("issue a certificate by the CA of tls.issuer_cert and tls.issuer_key")]
+    #[error("failed to issue a certificate with the CA in tls.issuer_cert and tls.issuer_key")]
     Issue(#[from] IssueError),
     /// Not a list of join tokens.
-    #[error("read {}", .0.display())]
+    #[error("invalid join token file {}", .0.display())]
     Tokens(PathBuf, #[source] BadToken),
 }
 

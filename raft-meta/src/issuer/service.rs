@@ -63,7 +63,7 @@ impl IssuerService {
             .add_service(service)
             .serve_with_incoming_shutdown(incoming, ending.cancelled());
         if let Err(error) = served.await {
-            tracing::error!(%error, "no process can join any more: serving them ended");
+            tracing::error!(%error, "the certificate issuer stopped; new processes cannot join through this voter");
         }
     }
 
@@ -76,7 +76,7 @@ impl IssuerService {
         hosts: Vec<String>,
     ) -> Result<IssuedCertificate, Status> {
         if hosts.len() > MAX_HOSTS {
-            return Err(Status::invalid_argument(format!("a certificate names at most {MAX_HOSTS} hosts")));
+            return Err(Status::invalid_argument(format!("a certificate can have at most {MAX_HOSTS} hosts")));
         }
         let issuer = Arc::clone(&self.issuer);
         let issued = blocking(move || issuer.certify(&csr, Holder { role, name: &name, hosts: &hosts })).await?;
@@ -85,19 +85,22 @@ impl IssuerService {
 }
 
 fn place(places: &Semaphore) -> Result<SemaphorePermit<'_>, Status> {
-    places.try_acquire().map_err(|_| Status::resource_exhausted("too many ask for certificates at once, try again"))
+    places
+        .try_acquire()
+        .map_err(|_| Status::resource_exhausted("too many concurrent certificate requests; retry later"))
 }
 
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, IssuerError> + Send + 'static,
 ) -> Result<T, Status> {
-    let done = spawn_blocking(work).await.map_err(|_| Status::internal("making a certificate panicked"))?;
+    let done =
+        spawn_blocking(work).await.map_err(|_| Status::internal("the task that issues the certificate panicked"))?;
     done.map_err(|error| {
         let error: &dyn std::error::Error = &error;
         let why: Vec<String> =
             std::iter::successors(Some(error), |error| error.source()).map(ToString::to_string).collect();
         let why = why.join(": ");
-        tracing::warn!(why, "no certificate is issued");
+        tracing::warn!(why, "failed to issue a certificate");
         Status::failed_precondition(why)
     })
 }
@@ -112,18 +115,18 @@ impl JoinService for IssuerService {
         let place = place(&self.joins)?;
         let from = request.extensions().get::<ConnectionInfo>().and_then(|info| info.address).map(display);
         let JoinRequest { csr, role, name, hosts, token } = request.into_inner();
-        let role = tokens::role(&role).ok_or_else(|| Status::invalid_argument("nodes and routers can join"))?;
+        let role = tokens::role(&role).ok_or_else(|| Status::invalid_argument("only nodes and routers can join"))?;
         let issuer = Arc::clone(&self.issuer);
         if !blocking(move || Ok(issuer.tokens()?.hold(role, &token))).await? {
             drop(place);
             count("wrong_token");
             sleep(WRONG).await;
-            tracing::warn!(from, %role, "a process wants to join with a wrong join token");
-            return Err(Status::permission_denied(format!("this is no join token of a {role}")));
+            tracing::warn!(from, %role, "rejected a join request with an invalid join token");
+            return Err(Status::permission_denied(format!("invalid join token for a {role}")));
         }
         let issued = self.issue(csr, role, name.clone(), hosts.clone()).await?;
         count("joined");
-        tracing::info!(from, %role, name, ?hosts, "a process joins and has a certificate");
+        tracing::info!(from, %role, name, ?hosts, "issued a certificate to a joining process");
         Ok(Response::new(issued))
     }
 }
@@ -133,24 +136,25 @@ impl CertificateService for IssuerService {
     async fn renew(&self, request: Request<RenewRequest>) -> Result<Response<IssuedCertificate>, Status> {
         let _place = place(&self.renewals)?;
         let peer = dnc_tls::peer(request.extensions()).cloned();
-        let peer = peer
-            .ok_or_else(|| Status::permission_denied("only what is shown is renewed: over TLS, with a certificate"))?;
+        let peer = peer.ok_or_else(|| {
+            Status::permission_denied("renewal requires a TLS connection with the current certificate")
+        })?;
         let who = peer.identity.clone();
         if tokens::role(who.role.word()).is_none() {
             return Err(Status::permission_denied(format!(
-                "certificates of nodes and routers are renewed, not that of {who}"
+                "only node and router certificates can be renewed, but this one identifies {who}"
             )));
         }
         // While a CA is changed both are trusted. A stolen certificate of the old one must not be exchanged for one of the new.
         let (issuer, shown) = (Arc::clone(&self.issuer), peer.clone());
         if !blocking(move || Ok(issuer.authority()?.has_issued(&shown))).await? {
             return Err(Status::permission_denied(format!(
-                "the certificate of {who} is of another CA than the one that issues now: a new one needs the join token"
+                "the certificate of {who} was not issued by the current CA: use the join token to get a new one"
             )));
         }
         let issued = self.issue(request.into_inner().csr, who.role, who.name.clone(), peer.hosts().to_vec()).await?;
         count("renewed");
-        tracing::info!(%who, "the certificate of a process is renewed");
+        tracing::info!(%who, "renewed a certificate");
         Ok(Response::new(issued))
     }
 }

@@ -17,7 +17,8 @@ pub(super) struct Tokens(Vec<(Role, String)>);
 /// A line that holds no join token. It is not shown, for it may hold half of one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "line {0} is no join token: that is written `node SECRET` or `router SECRET`, with a secret of {SHORTEST} characters or more"
+    "line {0} is not a join token: expected `node SECRET` or `router SECRET`, with a secret of at least \
+     {SHORTEST} characters"
 )]
 pub struct BadToken(usize);
 

@@ -139,10 +139,10 @@ impl Watch {
         let LivenessChanges { gone, back } = self.attendance.see(self.away(), |node| catalog.nodes.contains_key(&node));
         for node in gone.iter().filter_map(|node| catalog.nodes.get(node)) {
             let replicas = catalog.shard_map.shards_of(node.id).count();
-            warn!(node = node.id, address = node.addresses.service, replicas, "a node does not answer");
+            warn!(node = node.id, address = node.addresses.service, replicas, "node is unreachable");
         }
         for node in back {
-            info!(node, "a node answers again");
+            info!(node, "node is reachable again");
         }
         let leaders =
             (0..catalog.shard_map.shards()).map(ShardId).filter_map(|shard| Some((shard, seen.leads(shard)?)));
@@ -153,7 +153,7 @@ impl Watch {
             })
             .collect();
         if !changed.is_empty() {
-            info!(shards = changed.len(), nodes = changed.join(", "), "shards have other leaders");
+            info!(shards = changed.len(), nodes = changed.join(", "), "shard leaders changed");
         }
     }
 
@@ -167,7 +167,7 @@ impl Watch {
             let replicas = catalog.shard_map.replicas(step.shard);
             let next = step::next(&step, replicas, group.as_ref(), seen.taker(&step, plan.since), plan.cancelled);
             match (next, group) {
-                (step::Step::Wait(why), _) => debug!(shard = step.shard.0, ?why, "a move waits"),
+                (step::Step::Wait(why), _) => debug!(shard = step.shard.0, ?why, "move is waiting"),
                 (step::Step::Finish, _) => {
                     let done = Change::FinishMove { plan: plan.id, step, now_ms: voter.now_ms() };
                     voter.propose(&done).await;
@@ -202,9 +202,9 @@ impl Watch {
             let limit_ms = u32::try_from(CHANGE.as_millis()).expect("seconds");
             if matches!(change, GroupChange::Leader(_)) {
                 // What comes of it is told when it is seen.
-                debug!(shard = shard.0, leader, ?change, "a leadership is to be handed over");
+                debug!(shard = shard.0, leader, ?change, "requesting a leadership transfer");
             } else {
-                info!(shard = shard.0, leader, ?change, "a step of a move");
+                info!(shard = shard.0, leader, ?change, "running a move step");
             }
             let generation = catalog.generation(shard);
             let change = Some(change);
@@ -214,12 +214,12 @@ impl Watch {
                 let outcome = match timeout(CHANGE, client.change_group(request)).await {
                     Ok(Ok(response)) => response.into_inner().outcome,
                     Ok(Err(status)) => Some(Outcome::Unknown(status.message().to_owned())),
-                    Err(_) => Some(Outcome::Unknown("no answer in time".to_owned())),
+                    Err(_) => Some(Outcome::Unknown("request timed out".to_owned())),
                 };
                 // Whatever came of it, the next look shows it.
                 let done = matches!(outcome, Some(Outcome::Done(_)));
                 if !done {
-                    warn!(shard = shard.0, leader, ?outcome, "a step of a move was not done");
+                    warn!(shard = shard.0, leader, ?outcome, "move step failed");
                 }
                 done.then_some(shard)
             });
@@ -262,7 +262,7 @@ impl Watch {
             match repair::next(catalog, node, &led, at_once)? {
                 repair::Step::Wait(why) => {
                     if self.waits.insert(node, why) != Some(why) {
-                        info!(node, %why, "the repair of a damaged node waits");
+                        info!(node, %why, "repair of a corrupt node is waiting");
                     }
                     None
                 }
@@ -328,7 +328,7 @@ impl Watch {
             }
             Ok(_) => None,
             Err(impossible) => {
-                debug!(%impossible, "nodes are away, and nobody can take their replicas");
+                debug!(%impossible, "nodes are down, and no other node can take their replicas");
                 None
             }
         }

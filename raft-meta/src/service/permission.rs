@@ -33,7 +33,8 @@ pub fn check(change: &Change, catalog: &Catalog, peer: &Peer) -> Result<(), Stat
             speaks_for(peer, catalog, *incarnation)
         }
         Change::Recover { .. } if !RECOVER.contains(&peer.identity.role) => Err(Status::permission_denied(
-            "to recover shards can lose what was acknowledged, so it needs an operator's certificate: see docs/security/certificates.md",
+            "recovering shards can lose acknowledged writes, so it requires an operator certificate: see \
+             docs/security/certificates.md",
         )),
         _ => dnc_tls::only(&DECIDE, Some(peer)),
     }
@@ -55,6 +56,6 @@ fn is_at(peer: &Peer, address: &str) -> Result<(), Status> {
     }
     let who = &peer.identity;
     Err(Status::permission_denied(format!(
-        "{who} cannot speak for the node at {address}: its certificate does not name that host"
+        "{who} cannot act for the node at {address}: its certificate does not include that host"
     )))
 }

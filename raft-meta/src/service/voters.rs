@@ -37,7 +37,9 @@ impl Service {
         answers.insert(self.inner.me.voter, self.answer()?);
         let members = self.voting(group)?;
         let seen = |voter: u64| {
-            let unasked = Answer::Silent("the voter that was asked was started without it, and cannot reach it".into());
+            let unasked = Answer::Silent(
+                "it is missing from the voter list of the reporting voter, which therefore cannot reach it".into(),
+            );
             let answer = answers.get(&voter).unwrap_or(&unasked);
             let (state, why) = match standing(voter, answer, self.bootstrap()?, &members) {
                 Standing::Silent(why) => (VoterState::Silent, why),
@@ -117,7 +119,7 @@ impl Service {
     }
 
     fn bootstrap(&self) -> Result<&Bootstrap, Status> {
-        self.inner.bootstrap.get().ok_or_else(|| Status::unavailable("this voter belongs to no cluster yet"))
+        self.inner.bootstrap.get().ok_or_else(|| Status::unavailable("this voter does not belong to a cluster yet"))
     }
 
     /// Who belongs to the group, and the entry that says so, if this voter knows it to be committed.

@@ -60,7 +60,7 @@ impl ChangeRequest<'_> {
         match newcomer(self.voter, self.answers, self.bootstrap, &look.members) {
             Ok(None) => Ok(()),
             Ok(Some(member)) => {
-                info!(voter = self.voter, member, "a voter is added");
+                info!(voter = self.voter, member, "adding a voter");
                 self.decided(MembershipChange::AddLearner(member), &look).await
             }
             Err(why) => Err(NotChanged::Refused(Refusal::VoterNotAdded(self.voter, why))),
@@ -78,20 +78,20 @@ impl ChangeRequest<'_> {
         let newcomer = match standing(voter, answer, self.bootstrap, &look.members) {
             Standing::Lost(newcomer) => newcomer,
             Standing::Learns => return Ok(()),
-            Standing::Votes => return refused("it takes part with the data folder that it has"),
+            Standing::Votes => return refused("it is voting with its current data directory"),
             Standing::Silent(why) => {
-                return refused(&format!("it does not answer ({why}); start it with an empty data folder first"));
+                return refused(&format!("it is unreachable ({why}); start it with an empty data directory first"));
             }
             Standing::New(_) | Standing::Outside(_) => {
-                return refused(&format!("it does not belong to the group: dnc cluster add-voter {voter}"));
+                return refused(&format!("it is not a member of the group; add it: dnc cluster add-voter {voter}"));
             }
         };
         // The process with the folder that it had may have ended a moment ago, or begun a moment ago.
         sleep(SILENCE).await;
         if look.members.voters().into_iter().any(|member| voter_of(member) == voter && answers(self.group, member)) {
-            return refused("it answers from the data folder that it had, too: two processes run as this voter");
+            return refused("two processes are running as this voter; stop the one with the wrong data directory");
         }
-        info!(voter, member = newcomer, "a voter that has lost its data folder is taken in again");
+        info!(voter, member = newcomer, "readmitting a voter that lost its data directory");
         self.decided(MembershipChange::AddLearner(newcomer), &look).await
     }
 
@@ -121,11 +121,14 @@ impl ChangeRequest<'_> {
             let near = after.iter().filter(|member| look.answering.contains(member));
             if let Some(heir) = near.max_by_key(|member| look.matched.get(member)) {
                 let taken_over = self.group.transfer_leader(*heir, HAND_OVER).await.is_ok();
-                info!(voter = self.voter, taken_over, "a voter that is to be removed hands its leadership over");
+                info!(
+                    voter = self.voter,
+                    taken_over, "attempted to transfer leadership away from a voter that is being removed"
+                );
             }
             return Err(NotChanged::Undecided(GroupError::NotLeader { leader: self.group.leader() }));
         }
-        info!(voter = self.voter, ?change, "a voter is removed");
+        info!(voter = self.voter, ?change, "removing a voter");
         self.decided(change.clone(), &look).await?;
         match change {
             // Whoever was to take its place is gone; now itself.
@@ -162,7 +165,7 @@ fn newcomer(
     bootstrap: &Bootstrap,
     members: &Membership,
 ) -> Result<Option<NodeId>, String> {
-    let unasked = Answer::Silent("it was not asked".into());
+    let unasked = Answer::Silent("not contacted".into());
     let answer = answers.get(&voter).unwrap_or(&unasked);
     let stands = standing(voter, answer, bootstrap, members);
     if matches!(stands, Standing::Votes | Standing::Learns) {
@@ -174,14 +177,14 @@ fn newcomer(
     let older: BTreeSet<u64> = lists().filter(|(_, list)| list.is_empty()).map(|(place, _)| place).collect();
     if !older.is_empty() {
         return Err(format!(
-            "it may be unknown to {}, whose release does not say; upgrade all voters first",
+            "it may be unknown to {}, whose release does not report its voter list; upgrade all voters first",
             named(&older)
         ));
     }
     let deaf: BTreeSet<u64> = lists().filter(|(_, list)| !list.contains(&voter)).map(|(place, _)| place).collect();
     if !deaf.is_empty() {
         return Err(format!(
-            "it is unknown to {}; restart the voters, one after the other, with a list (--voters) that names it",
+            "it is unknown to {}; restart the voters one at a time with a --voters list that includes it",
             named(&deaf)
         ));
     }
@@ -189,14 +192,12 @@ fn newcomer(
         Standing::New(member) => member,
         Standing::Lost(_) => {
             return Err(format!(
-                "it belongs to the group, and has lost its data folder: dnc cluster replace-voter {voter}"
+                "it is already a member and has lost its data directory; replace it: dnc cluster replace-voter {voter}"
             ));
         }
-        Standing::Silent(_) => return Err("it belongs to the group, and does not answer: start it".into()),
+        Standing::Silent(_) => return Err("it is already a member but is unreachable; start it".into()),
         Standing::Outside(why) => {
-            return Err(format!(
-                "it does not answer as one that can be taken in ({why}); start it with an empty data folder first"
-            ));
+            return Err(format!("it is not ready to be added ({why}); start it with an empty data directory first"));
         }
         Standing::Votes | Standing::Learns => return Ok(None),
     };
@@ -204,13 +205,13 @@ fn newcomer(
         answer.configured().map(|list| group.difference(list).copied().collect()).unwrap_or_default();
     if !unknown.is_empty() {
         return Err(format!(
-            "it was started without {}; start it with a list (--voters) that names all voters",
+            "it was started without {}; restart it with a --voters list that includes all voters",
             named(&unknown)
         ));
     }
     if group.len() >= MAX_VOTERS {
         return Err(format!(
-            "there are {} voters, and more only make decisions slower; remove one first: dnc cluster remove-voter",
+            "there are {} voters, which is the maximum; remove one first: dnc cluster remove-voter",
             group.len()
         ));
     }
@@ -227,19 +228,20 @@ pub(super) fn leaving(
         // First, or it would be taken for one that is added.
         return Ok(Some(MembershipChange::RemoveLearner(*learner)));
     }
-    let Some(all) = look.uniform() else { return Err("its members are changing already".into()) };
+    let Some(all) = look.uniform() else { return Err("another membership change is in progress".into()) };
     let left: BTreeSet<NodeId> = all.iter().copied().filter(|member| voter_of(*member) != voter).collect();
     if left.len() == all.len() {
         return Ok(None);
     }
     if left.is_empty() {
-        return Err("it is the only one, and without it nothing can be decided".into());
+        return Err("it is the only voter; add another one first".into());
     }
     let well = left.iter().filter(|member| look.answering.contains(member) && !ailing.contains(&voter_of(**member)));
     let well = well.count();
     if well <= left.len() / 2 {
         return Err(format!(
-            "only {well} of the {} voters that are left answer and take writes, which is no majority; bring them back first",
+            "only {well} of the {} remaining voters are reachable and writable, which is not a quorum; bring the \
+             others back first",
             left.len()
         ));
     }
@@ -286,11 +288,14 @@ mod tests {
             added(&answers, group).expect_err("refused")
         };
         assert!(refused((2, told(22, &[1, 2, 3])), &group).starts_with("it is unknown to voter 2; restart"));
-        assert!(refused((2, told(22, &[])), &group).contains("voter 2, whose release does not say; upgrade"));
+        assert!(
+            refused((2, told(22, &[])), &group)
+                .contains("voter 2, whose release does not report its voter list; upgrade")
+        );
         assert!(refused((4, fresh(&[2, 4])), &group).starts_with("it was started without voters 1, 3"));
         assert!(refused((4, Answer::Silent("refused".into())), &group).contains("(refused); start it with an empty"));
         assert!(
-            refused((4, told(7, &[1, 2, 3, 4])), &group).contains("not belong to the group any more); start it with")
+            refused((4, told(7, &[1, 2, 3, 4])), &group).contains("no longer a member of the group); start it with")
         );
         let lost = members(&[&[1, 2, 3, 9_004]], &[]);
         assert!(refused((4, fresh(&[1, 2, 3, 4])), &lost).ends_with("dnc cluster replace-voter 4"));
@@ -306,10 +311,10 @@ mod tests {
         assert_eq!(leaves(&[1, 2, 3], &[2, 3], &[]), Ok(Some(MembershipChange::SetVoters([2, 3].into()))));
         assert_eq!(leaves(&[1, 2], &[1, 2], &[]), Ok(Some(MembershipChange::SetVoters([2].into()))));
         assert_eq!(leaves(&[2, 3, 5_004], &[2, 3], &[]), Ok(None), "it is gone already");
-        assert!(leaves(&[1], &[1], &[]).expect_err("refused").starts_with("it is the only one"));
+        assert!(leaves(&[1], &[1], &[]).expect_err("refused").starts_with("it is the only voter"));
         for (answering, ailing) in [([1, 2].as_slice(), [].as_slice()), (&[1, 2, 3], &[3])] {
             let why = leaves(&[1, 2, 3], answering, ailing).expect_err("refused");
-            assert!(why.starts_with("only 1 of the 2 voters that are left"), "{why}");
+            assert!(why.starts_with("only 1 of the 2 remaining voters"), "{why}");
         }
         let being_replaced = look(&[&[1, 2, 3]], &[5_001], &[2, 3, 5_001]);
         assert_eq!(leaving(1, &being_replaced, &BTreeSet::new()), Ok(Some(MembershipChange::RemoveLearner(5_001))));

@@ -32,16 +32,16 @@ impl ConfigMismatch {
         if !self.unknown.is_empty() {
             warn!(
                 voter,
-                "this voter was started without some of the group, and does not reach them: {}; restart it with a list (--voters) that \
-                 names all, or, if they are to go: dnc cluster remove-voter",
+                "this voter cannot reach members that are missing from its --voters list: {}; restart it with the \
+                 full list, or remove them: dnc cluster remove-voter",
                 named(&self.unknown)
             );
         }
         if !self.outside.is_empty() {
             info!(
                 voter,
-                "this voter's list (--voters) names some that do not belong to the group: {}; have them take part by dnc cluster \
-                 add-voter, or take them off the list",
+                "this voter's --voters list includes non-members: {}; add them with dnc cluster add-voter, or \
+                 remove them from the list",
                 named(&self.outside)
             );
         }

@@ -57,7 +57,7 @@ pub(crate) async fn run(group: &Group) {
             leads = (term, Instant::now());
             attendance = SilenceLog::default();
             if let Some(term) = term {
-                info!(voter = status.leader.map(voter_of), term, "this voter leads the meta group now");
+                info!(voter = status.leader.map(voter_of), term, "elected leader of the meta group");
             }
         }
         // A new leader has not heard yet from everybody who lives.
@@ -68,15 +68,15 @@ pub(crate) async fn run(group: &Group) {
         let LivenessChanges { gone, back } =
             attendance.see(look.silent(), |member| look.members.voters().contains(&member));
         for member in gone {
-            warn!(voter = voter_of(member), "a meta voter does not answer");
+            warn!(voter = voter_of(member), "meta voter is unreachable");
         }
         for member in back {
-            info!(voter = voter_of(member), "a meta voter answers again");
+            info!(voter = voter_of(member), "meta voter is reachable again");
         }
         let Some(change) = next::next(&look) else { continue };
         match group.change_membership(change.clone(), look.at, CHANGE).await {
-            Ok(_) => info!(?change, "the members of the meta group have changed"),
-            Err(error) => warn!(?change, %error, "the members of the meta group were not changed"),
+            Ok(_) => info!(?change, "meta group membership changed"),
+            Err(error) => warn!(?change, %error, "failed to change the meta group membership"),
         }
     }
 }

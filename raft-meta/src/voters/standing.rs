@@ -28,9 +28,9 @@ pub(crate) fn standing(voter: u64, answer: &Answer, bootstrap: &Bootstrap, membe
     let absent = |why: &str| if belongs { Standing::Silent(why.to_owned()) } else { Standing::Outside(why.to_owned()) };
     let (incarnation, is_fresh) = match answer {
         Answer::Silent(why) => return absent(why),
-        Answer::AnotherVoter(other) => return absent(&format!("voter {other} answers at its address")),
+        Answer::AnotherVoter(other) => return absent(&format!("voter {other} responds at its address")),
         Answer::Bootstrapped(told) if told.bootstrap.cluster != bootstrap.cluster => {
-            return absent("who answers at its address belongs to another cluster");
+            return absent("the process at its address belongs to another cluster");
         }
         Answer::Bootstrapped(told) => (told.incarnation, false),
         Answer::Fresh { incarnation, .. } => (*incarnation, true),
@@ -46,7 +46,7 @@ pub(crate) fn standing(voter: u64, answer: &Answer, bootstrap: &Bootstrap, membe
         if belongs { Standing::Lost(member) } else { Standing::New(member) }
     } else {
         // It ends as soon as it hears of it.
-        absent("who answers at its address does not belong to the group any more")
+        absent("the process at its address is no longer a member of the group")
     }
 }
 

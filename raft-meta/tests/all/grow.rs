@@ -71,7 +71,7 @@ async fn a_group_grows_from_three_to_five_and_shrinks_to_three_others() -> Resul
         voters.ready(id).await?;
     }
     stand(&voters, &[Votes, Votes, Votes, New, Outside]).await?;
-    refused(&voters, 5, VoterChange::Add, "start it with an empty data folder first").await?;
+    refused(&voters, 5, VoterChange::Add, "start it with an empty data directory first").await?;
     voters.start(5)?;
     voters.ready(5).await?;
     for id in [4, 5, 4] {
@@ -83,7 +83,7 @@ async fn a_group_grows_from_three_to_five_and_shrinks_to_three_others() -> Resul
     voters.stop(1).await?;
     voters.stop(2).await?;
     voters.client().propose(&register(2), LIMIT).await?;
-    refused(&voters, 3, VoterChange::Remove, "only 2 of the 4 voters that are left").await?;
+    refused(&voters, 3, VoterChange::Remove, "only 2 of the 4 remaining voters").await?;
     voters.start(1)?;
     voters.start(2)?;
     stand(&voters, &[Votes; 5]).await?;
@@ -99,7 +99,7 @@ async fn a_group_grows_from_three_to_five_and_shrinks_to_three_others() -> Resul
     stand(&voters, &[Outside, Outside, Votes, Votes, Votes]).await?;
     voters.start(2)?;
     was_removed(&mut voters, 2).await?;
-    refused(&voters, 2, VoterChange::Add, "start it with an empty data folder first").await?;
+    refused(&voters, 2, VoterChange::Add, "start it with an empty data directory first").await?;
 
     // It comes again as any other does, and takes the last founder's place.
     std::fs::remove_dir_all(voters.data_dir(2))?;

@@ -95,7 +95,7 @@ async fn no_shard_is_recovered_without_a_node_that_answers_the_meta_group() -> R
     let serving = tokio::spawn(server.serve_with_incoming(incoming));
     let refused = client.propose(&recover(1, [answers, gone], left), LIMIT).await?;
     let Decision::Refused(Refusal::BadRecovery(why)) = refused else { anyhow::bail!("{refused:?}") };
-    ensure!(why.contains(&format!("node {answers} answers")), "{why}");
+    ensure!(why.contains(&format!("node {answers} is reachable")), "{why}");
     ensure!(cache.get().catalog.recoveries.past.is_empty());
 
     serving.abort();

@@ -80,7 +80,7 @@ async fn a_voter_that_lost_its_folder_takes_no_part_until_it_is_replaced_and_dec
     replace(&voters, 3).await?;
     voters.ready(3).await?;
     stand(&voters, [Votes; 3]).await?;
-    refused(&voters, 3, "it takes part").await?;
+    refused(&voters, 3, "it is voting").await?;
     // A majority now is the new folder and one other, whichever.
     for away in [1, 2] {
         voters.stop(away).await?;
@@ -103,11 +103,11 @@ async fn a_voter_that_lost_its_folder_takes_no_part_until_it_is_replaced_and_dec
 #[tokio::test(flavor = "multi_thread")]
 async fn a_folder_that_was_replaced_is_refused_and_the_one_after_it_is_not() -> Result<()> {
     let mut voters = Voters::three().await?;
-    refused(&voters, 2, "it takes part").await?;
+    refused(&voters, 2, "it is voting").await?;
     refused(&voters, 4, "no meta voter 4").await?;
     voters.stop(2).await?;
     stand(&voters, [Votes, Silent, Votes]).await?;
-    refused(&voters, 2, "start it with an empty data folder first").await?;
+    refused(&voters, 2, "start it with an empty data directory first").await?;
     let (data, old, new) = (voters.data_dir(2), voters.data_dir(20), voters.data_dir(21));
     std::fs::rename(&data, &old)?;
     voters.start(2)?;

@@ -15,7 +15,7 @@ async fn whoever_shows_no_certificate_is_kept_apart_where_some_are_issued() {
     answer(incoming);
     let trusted = CaFile::new(folder.path().join("node.ca"));
     let why = trusted.clone().of(Role::Meta).connect(&address, Protocol::Grpc).await.expect_err("no voter");
-    assert!(why.to_string().contains("only these speak: meta"), "{why}");
+    assert!(why.to_string().contains("one of these roles: meta"), "{why}");
     let _apart = trusted.of(Role::Node).connect(&address, Protocol::Grpc).await.expect("connected");
     let stranger = timeout(LONG, strangers.next()).await.expect("in time").expect("one").expect("accepted");
     assert!(stranger.is_secured() && stranger.info().peer.is_none());

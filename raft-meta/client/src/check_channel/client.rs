@@ -99,18 +99,18 @@ impl CheckChannel {
     pub async fn check(&self, question: NodeCheckRequest) -> Result<NodeCheckResponse, Status> {
         let (reply, answer) = oneshot::channel();
         let turn = self.turn.fetch_add(1, Ordering::Relaxed) % self.asks.len();
-        self.asks[turn].send(Ask { question, reply }).await.map_err(|_| broken("it was given up"))?;
-        frame::read(answer.await.unwrap_or_else(|_| Err(broken("it was given up")))?)
+        self.asks[turn].send(Ask { question, reply }).await.map_err(|_| broken("the channel was closed"))?;
+        frame::read(answer.await.unwrap_or_else(|_| Err(broken("the channel was closed")))?)
     }
 }
 
 fn broken(why: impl std::fmt::Display) -> Status {
-    Status::unavailable(format!("the connection broke: {why}"))
+    Status::unavailable(format!("connection lost: {why}"))
 }
 
 /// A call that reached nobody because connections are refused, as gRPC's own say it. A node that only takes long may be busy.
 fn refused(why: io::Error) -> Status {
-    let mut status = Status::unavailable(format!("no connection opened: {why}"));
+    let mut status = Status::unavailable(format!("failed to connect: {why}"));
     status.set_source(Arc::new(ConnectError(why.into())));
     status
 }
@@ -123,7 +123,7 @@ async fn carry_all(tls: Tls, address: String, opening: Opening, mut asks: mpsc::
             continue;
         }
         let opened = timeout(CONNECT, Connection::open(&tls, &address, opening)).await;
-        match opened.unwrap_or_else(|_| Err(Status::unavailable("the node does not take a connection"))) {
+        match opened.unwrap_or_else(|_| Err(Status::unavailable("timed out connecting to the node"))) {
             Ok(connection) => connection.carry(first, &mut asks).await,
             Err(status) => {
                 let _ = first.reply.send(Err(status.clone()));
@@ -152,7 +152,7 @@ impl Connection {
         };
         // A node of the first release names none. There is one version yet, so nothing depends on it.
         let version = frame::read::<u32>(admitted)?.max(1);
-        tracing::debug!(address, version, "a check channel is open");
+        tracing::debug!(address, version, "check channel opened");
         let (out, waiting) = (BytesMut::new(), VecDeque::new());
         Ok(Connection { stream, out, received, waiting, heard: Instant::now(), is_ending: false })
     }
@@ -243,7 +243,8 @@ impl Connection {
     /// Gives the answers that have come to those who wait for them.
     fn give(&mut self) -> io::Result<()> {
         while let Some(frame) = frame::next(&mut self.received).map_err(io::Error::other)? {
-            let waiting = self.waiting.pop_front().ok_or_else(|| io::Error::other("an answer to nothing"))?;
+            let waiting =
+                self.waiting.pop_front().ok_or_else(|| io::Error::other("received a response without a request"))?;
             // Whoever does not wait any more needs no answer.
             let _ = waiting.reply.send(Ok(frame));
         }

@@ -43,7 +43,7 @@ pub struct Opening {
 
 /// Bytes that are no frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a frame has 1 to {MAX_FRAME} bytes, this one {0}")]
+#[error("invalid frame length {0}: must be 1 to {MAX_FRAME} bytes")]
 pub struct BadLength(usize);
 
 // === impl Opening ===
@@ -128,7 +128,7 @@ fn make_room(received: &mut BytesMut, least: usize) {
 #[allow(clippy::result_large_err)] // tonic's own error type.
 pub fn read<M: Message + Default>(mut frame: Bytes) -> Result<M, Status> {
     match Code::from(i32::from(frame.get_u8())) {
-        Code::Ok => M::decode(frame).map_err(|error| Status::internal(format!("read a message: {error}"))),
+        Code::Ok => M::decode(frame).map_err(|error| Status::internal(format!("failed to decode a message: {error}"))),
         code => Err(Status::new(code, String::from_utf8_lossy(&frame))),
     }
 }

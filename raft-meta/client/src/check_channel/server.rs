@@ -76,7 +76,7 @@ async fn accept_all(
                     channels.spawn(sort(stream, tls.clone(), answering.clone(), stop.clone(), others.clone()));
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "accept a connection");
+                    tracing::warn!(%error, "failed to accept a connection");
                     sleep(PAUSE).await;
                 }
             },
@@ -102,7 +102,7 @@ async fn sort(
     match stop.run_until_cancelled(said).await.flatten() {
         Some((connection, first)) if first == MARK[0] => {
             if let Err(error) = answer_all(connection, answering, &stop).await {
-                tracing::debug!(%error, "a check channel ended");
+                tracing::debug!(%error, "check channel closed");
             }
         }
         // Whoever took them over may have stopped.
