@@ -52,13 +52,13 @@ pub enum Error {
     #[error(transparent)]
     Invalid(#[from] Invalid),
     /// No such key, or none that they see.
-    #[error("there is no API key of this id")]
+    #[error("there is no API key with this ID")]
     Unknown,
     /// It would be worth more than theirs.
-    #[error("nobody makes a key that can do more than their own: {0}")]
+    #[error("cannot create a key with more permissions than your own: {0}")]
     Denied(#[from] Denied),
     /// They would be left without one.
-    #[error("this is the key that you call with; another one must revoke it")]
+    #[error("a key cannot revoke itself; use another key to revoke it")]
     Own,
     /// It is not decided, or not everywhere.
     #[error(transparent)]
@@ -152,7 +152,8 @@ impl ApiKeys {
         let mut created = self.keep(made, |successor| Change::RotateKey { key: old.id, ends_ms, successor }).await?;
         if let (Some(old_end), None) = (old.expires_ms, expires_ms) {
             created.notes.push(format!(
-                "the new key never expires, although the old one was to expire at {}; to keep an expiry, rotate with --keep-expiry or --expires-in",
+                "the new key never expires, although the old one was set to expire at {}; to have it expire, \
+                 rotate with keep_expiry or expires_in (in the CLI, --keep-expiry or --expires-in)",
                 dnc_clock::time(old_end)
             ));
         }
@@ -195,7 +196,7 @@ impl ApiKeys {
         change: impl FnOnce(KeyRecord) -> Change,
     ) -> Result<Created, Error> {
         let (_, known) = decide::propose(&self.cluster, &change(record.clone()), decide::deadline()).await?;
-        info!(key = %record.id, role = %record.role, "API key made");
+        info!(key = %record.id, role = %record.role, "API key created");
         Ok(Created { known, record: Arc::new(record), key, notes: Vec::new() })
     }
 }

@@ -53,7 +53,7 @@ impl Rollouts {
         let days = match asked.days {
             0 => DAYS,
             days @ ..=MAX_DAYS => days,
-            _ => return Err(Invalid::new("days", format!("must be {MAX_DAYS} at most")).into()),
+            _ => return Err(Invalid::new("days", format!("must be at most {MAX_DAYS}")).into()),
         };
         let (last, mut sum) = (today(), Counts::default());
         let since = last.saturating_sub(Span::new().days(days - 1)).to_string();

@@ -15,9 +15,9 @@ pub fn backup_due(ms: u64) {
 
 /// Says what it means, for the exporter.
 pub fn describe() {
-    metrics::describe_counter!("dnc_backups_total", "backups made, verified and restored, by outcome");
+    metrics::describe_counter!("dnc_backups_total", "backups created, verified and restored, by outcome");
     metrics::describe_gauge!(
         "dnc_backup_due_timestamp_seconds",
-        "when the next backup by schedule is due, seconds since 1970; in the past if one is missing"
+        "Unix time at which the next scheduled backup is due; in the past if a backup is overdue"
     );
 }

@@ -112,11 +112,11 @@ impl CheckCounters {
                 match cluster.write(shard, &command, deadline).await {
                     Ok(ShardReply::Done) => Some(key),
                     Ok(other) => {
-                        tracing::error!(day = %key.0, ?other, "counters were refused, they are lost");
+                        tracing::error!(day = %key.0, ?other, "shard rejected report counters; they are lost");
                         Some(key)
                     }
                     Err(error) => {
-                        tracing::debug!(day = %key.0, %error, "counters wait");
+                        tracing::debug!(day = %key.0, %error, "failed to write report counters; will retry");
                         None
                     }
                 }
@@ -143,7 +143,12 @@ impl Unwritten {
     fn bound(&mut self) {
         while self.waiting.len() > MAX_WAITING {
             if let Some(((day, tenant), lost)) = self.waiting.pop_first() {
-                tracing::error!(%day, tenant = tenant.0, checks = lost.checks, "counters could not be written for too long");
+                tracing::error!(
+                    %day,
+                    tenant = tenant.0,
+                    checks = lost.checks,
+                    "dropped report counters that could not be written for too long"
+                );
                 metrics::counter!("dnc_counts_lost_total").increment(lost.checks);
             }
         }

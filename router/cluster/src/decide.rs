@@ -35,15 +35,15 @@ pub enum ChangeError {
     #[error("{0}")]
     Refused(Refusal),
     /// The meta group takes no such change, or not from this router.
-    #[error("the meta group does not take the change, and nothing was changed: {0}")]
+    #[error("the meta group rejected the change, and nothing was changed: {0}")]
     NotTaken(String),
     /// It is not known whether it was decided.
-    #[error("the meta group did not confirm in time; repeating the request is safe")]
+    #[error("the meta group did not confirm in time; it is safe to retry the request")]
     Unconfirmed,
     /// It is decided, but perhaps not in force everywhere.
     #[error(
-        "decided at revision {revision}, but not confirmed everywhere: {why}; \
-         a router cut off from the others could still judge without it; repeating the request is safe"
+        "decided at revision {revision}, but not confirmed everywhere: {why}; a partitioned router could still \
+         evaluate checks without this change; it is safe to retry the request"
     )]
     NotTold {
         /// The revision.
@@ -52,7 +52,7 @@ pub enum ChangeError {
         why: String,
     },
     /// The meta group answered what it should not have.
-    #[error("the meta group gave an unexpected answer")]
+    #[error("the meta group returned an unexpected response")]
     Unexpected,
 }
 

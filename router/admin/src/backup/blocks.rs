@@ -9,7 +9,7 @@ const HEAD: usize = 8 + 2;
 
 /// Bytes that are no blocks.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("it holds what is no block, at byte {0}")]
+#[error("invalid block at byte {0}")]
 pub struct NoBlock(u64);
 
 /// Takes blocks out of bytes that come in pieces.

@@ -52,7 +52,7 @@ pub async fn run(cluster: &SharedCluster, store: &Store, name: &str, progress: &
     let catalog = &known.catalog;
     let cluster_id = catalog.founding.as_ref().ok_or(Error::NotReady)?.cluster;
     let id = Uuid::now_v7();
-    tracing::info!(name, revision = catalog.revision, "backup begins");
+    tracing::info!(name, revision = catalog.revision, "backup started");
     let shards = catalog.shard_map.shards();
     store.begin(name).await?;
     let mut making = Making { cluster, store, progress, name: name.to_owned(), shards, files: Vec::new() };

@@ -24,10 +24,10 @@ pub enum Error {
     #[error(transparent)]
     Invalid(#[from] Invalid),
     /// The place of backups cannot be opened.
-    #[error("open the place of backups: {0}")]
+    #[error("failed to open the backup location: {0}")]
     Place(#[from] SourceError),
     /// The place of backups does not do what it is asked.
-    #[error("{doing} {file}: {why}")]
+    #[error("failed to {doing} {file}: {why}")]
     Store {
         /// What was being done.
         doing: &'static str,
@@ -37,18 +37,18 @@ pub enum Error {
         why: String,
     },
     /// No such backup.
-    #[error("there is no backup {0} in this place")]
+    #[error("backup {0} was not found in this location")]
     Unknown(String),
     /// It has no manifest.
-    #[error("backup {0} is not complete: it has no manifest, for it is being made or its making was interrupted")]
+    #[error("backup {0} is incomplete: it has no manifest, because it is still being created or was interrupted")]
     Incomplete(String),
     /// A backup of another release.
-    #[error("the backup has format {0}, which this release does not read")]
+    #[error("the backup has format {0}, which this release cannot read")]
     Format(u32),
     /// A backup of a cluster that had gone on without this release.
     #[error(
-        "the backup was made by dnc {software} at feature level {level}, and dnc {VERSION} knows level {LEVEL}: restore it with dnc \
-         {software} or later; nothing was changed"
+        "the backup was created by dnc {software} at feature level {level}, but dnc {VERSION} supports only level \
+         {LEVEL}: restore it with dnc {software} or later; nothing was changed"
     )]
     Newer {
         /// The release that made it.
@@ -58,14 +58,15 @@ pub enum Error {
     },
     /// It is encrypted with a key that is not here.
     #[error(
-        "the backup is encrypted with key {0}, which this router does not have: add it to the file that backup.key_file names"
+        "the backup is encrypted with key {0}, which this router does not have: add it to the file set in \
+         backup.key_file"
     )]
     NoKey(String),
     /// The router's own keys cannot be read.
     #[error("backup.key_file: {0}")]
     Keys(#[from] BadKeyFile),
     /// A file is not what was written.
-    #[error("file {file} of the backup is damaged: {why}; nothing more was changed")]
+    #[error("backup file {file} is corrupt: {why}; no further changes were made")]
     Damaged {
         /// The file.
         file: String,
@@ -73,25 +74,25 @@ pub enum Error {
         why: String,
     },
     /// Something else is under way.
-    #[error("this router is making, verifying or restoring a backup already")]
+    #[error("this router is already creating, verifying or restoring a backup; retry when that has finished")]
     Busy,
     /// The catalog is not here yet.
-    #[error("this router does not know the cluster yet, or its shards are not placed; try again")]
+    #[error("this router has no cluster metadata yet, or the shards are not placed; retry later")]
     NotReady,
     /// There is nothing to make a backup of.
-    #[error("the cluster is being restored from a backup; what it holds is not whole until that is finished")]
+    #[error("the cluster is being restored from a backup, and its data is incomplete until the restore finishes")]
     Restoring,
     /// Something is there already.
-    #[error("the cluster is not empty: {0}; a backup is restored into a newly founded cluster")]
+    #[error("the cluster is not empty: {0}; restore the backup into a new cluster")]
     NotEmpty(String),
     /// A shard did not answer.
     #[error("{0}")]
     Unanswered(#[from] QueryError),
     /// A shard did not take what it was given.
-    #[error("{0}; repeating the restore is safe")]
+    #[error("{0}; it is safe to retry the restore")]
     NotWritten(#[from] WriteError),
     /// A shard refused what it was given.
-    #[error("shard {shard} refused a part of the backup: {why}")]
+    #[error("shard {shard} rejected part of the backup: {why}")]
     Refused {
         /// Which shard.
         shard: ShardId,
@@ -105,22 +106,22 @@ pub enum Error {
     #[error(transparent)]
     NotReadyYet(#[from] import::Error),
     /// A version was replaced twice while it was read.
-    #[error("the version of {0} that was active when the backup began is no longer kept; begin again")]
+    #[error("the version of {0} that was active when the backup started is no longer retained; start the backup again")]
     VersionGone(String),
     /// What the shards hold of a version is not what was sealed.
-    #[error("what the shards hold of the active version of {0} is not what was sealed")]
+    #[error("the stored data of the active version of {0} does not match its checksum")]
     OtherVersion(String),
     /// The caller left.
-    #[error("the caller left")]
+    #[error("the client disconnected")]
     CallerLeft,
     /// The router stops.
-    #[error("the router stops")]
+    #[error("the router is shutting down")]
     Stopping,
     /// The time is up.
-    #[error("it took longer than a day")]
+    #[error("the operation timed out after 24 hours")]
     TooSlow,
     /// A shard or the meta group answered what it should not have.
-    #[error("the cluster gave an unexpected answer")]
+    #[error("the cluster returned an unexpected response")]
     Unexpected,
 }
 

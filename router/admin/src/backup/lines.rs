@@ -85,7 +85,8 @@ impl Names {
             Table::Standing | Table::Removed => {
                 let Line { tenant, mut entry }: Line<v1::Suppression> = parse(line)?;
                 let removal = entry.removal.take().map(removal).transpose().map_err(said)?;
-                let registry = *self.registry_ids.get(&entry.registry).ok_or("a registry that the catalog lacks")?;
+                let registry =
+                    *self.registry_ids.get(&entry.registry).ok_or("the entry's registry is not in the catalog")?;
                 let (number, suppression) = read_entry(entry, self.tenant(&tenant)?).map_err(said)?;
                 Record::Suppression { number, registry, suppression, removal }
             }
@@ -104,17 +105,17 @@ impl Names {
             (Table::Removed, Record::Suppression { removal, .. }) => removal.is_some(),
             _ => true,
         };
-        if fits { Ok(record) } else { Err("an entry of another table".into()) }
+        if fits { Ok(record) } else { Err("the entry belongs to another table".into()) }
     }
 
     fn tenant(&self, name: &str) -> Result<TenantId, String> {
-        self.tenant_ids.get(name).copied().ok_or_else(|| "a tenant that the catalog lacks".into())
+        self.tenant_ids.get(name).copied().ok_or_else(|| "the entry's tenant is not in the catalog".into())
     }
 }
 
 fn exemption(mut shown: v1::Exemption, tenant: TenantId) -> Result<(PhoneNumber, Exemption, Option<Removal>), Invalid> {
     let ground: Ground = shown.ground.parse().map_err(|why| Invalid::new("ground", format!("{why}")))?;
-    let since: Date = shown.since.parse().map_err(|_| Invalid::new("since", "must be a day"))?;
+    let since: Date = shown.since.parse().map_err(|_| Invalid::new("since", "must be a date"))?;
     let ends = Some(shown.expires_at.as_str()).filter(|text| !text.is_empty());
     let exemption = Exemption {
         id: request_id(&shown.exemption_id)?,
@@ -139,7 +140,7 @@ fn removal(shown: v1::Removal) -> Result<Removal, Invalid> {
 }
 
 fn parse<T: DeserializeOwned>(line: &[u8]) -> Result<T, String> {
-    serde_json::from_slice(line).map_err(|why| format!("not an entry, at column {}", why.column()))
+    serde_json::from_slice(line).map_err(|why| format!("invalid entry at column {}", why.column()))
 }
 
 fn json(line: &impl Serialize) -> Vec<u8> {

@@ -98,10 +98,10 @@ pub enum BadManifest {
     #[error("{0}")]
     Damaged(&'static str),
     /// Of another release.
-    #[error("format {0}, which this release does not read")]
+    #[error("unsupported format {0}")]
     Format(u32),
     /// Of a cluster that had gone on without this release.
-    #[error("it was made by dnc {software} at feature level {level}")]
+    #[error("it was created by dnc {software} at feature level {level}")]
     Newer {
         /// Who made it.
         software: String,
@@ -130,7 +130,7 @@ impl Manifest {
             #[serde(default)]
             level: u32,
         }
-        let damaged = |_| BadManifest::Damaged("it cannot be read");
+        let damaged = |_| BadManifest::Damaged("it cannot be parsed");
         let Version { format, software, level } = serde_json::from_slice(bytes).map_err(damaged)?;
         if level > LEVEL {
             return Err(BadManifest::Newer { software, level });
@@ -140,18 +140,18 @@ impl Manifest {
         }
         let manifest: Manifest = serde_json::from_slice(bytes).map_err(damaged)?;
         if manifest.sha256 != manifest.checksum() {
-            return Err(BadManifest::Damaged("its checksum is another one"));
+            return Err(BadManifest::Damaged("its checksum does not match"));
         }
         if manifest.name != name {
-            return Err(BadManifest::Damaged("it is that of a backup of another name"));
+            return Err(BadManifest::Damaged("it belongs to a backup with a different name"));
         }
         // Names come from outside: none may lead out of the backup's folder.
         let names: BTreeSet<&str> = manifest.files.iter().map(|file| file.name.as_str()).collect();
         if names.len() < manifest.files.len() || !names.iter().all(|name| is_file_name(name)) {
-            return Err(BadManifest::Damaged("it names files that no backup has"));
+            return Err(BadManifest::Damaged("it lists invalid or duplicate file names"));
         }
         if manifest.id().is_none() || u128::from_str_radix(&manifest.cluster_id, 16).is_err() {
-            return Err(BadManifest::Damaged("it names no backup, or no cluster"));
+            return Err(BadManifest::Damaged("it has no valid backup ID or cluster ID"));
         }
         Ok(manifest)
     }
@@ -166,7 +166,7 @@ impl Manifest {
         let mut found = self.files.iter().filter(|file| file.holds == holds);
         match (found.next(), found.next()) {
             (Some(file), None) => Ok(file),
-            _ => Err(Error::damaged(MANIFEST, format!("it does not have one file for {holds:?}"))),
+            _ => Err(Error::damaged(MANIFEST, format!("it must list exactly one file for {holds:?}"))),
         }
     }
 

@@ -129,10 +129,7 @@ impl Backups {
     pub async fn confirm(&self) -> Result<v1::RestoreConfirmed, Error> {
         let known = restore::confirm(&self.cluster).await?;
         let backup = known.catalog.restored.as_ref().map(|restored| restored.backup);
-        tracing::info!(
-            revision = known.catalog.view_revision,
-            "what came after the backup is there: numbers can be clear"
-        );
+        tracing::info!(revision = known.catalog.view_revision, "restore confirmed; numbers can be CLEAR again");
         Ok(v1::RestoreConfirmed {
             backup_id: backup.ok_or(Error::Unexpected)?.to_string(),
             revision: known.catalog.view_revision,
@@ -156,8 +153,8 @@ impl Backups {
         };
         telemetry::backup(op, done.is_ok());
         match &done {
-            Ok(_) => tracing::info!(op, "backup work done"),
-            Err(error) => tracing::warn!(op, %error, "backup work failed"),
+            Ok(_) => tracing::info!(op, "backup operation finished"),
+            Err(error) => tracing::warn!(op, %error, "backup operation failed"),
         }
         done
     }

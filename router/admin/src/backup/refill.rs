@@ -58,7 +58,7 @@ impl Refill<'_> {
             self.progress.advance(0, piece.len() as u64);
             while let Some((at, line)) = lines
                 .next_record()
-                .map_err(|why| Error::damaged(&file.name, format!("line {} does not end", why.line)))?
+                .map_err(|why| Error::damaged(&file.name, format!("line {} is not terminated", why.line)))?
             {
                 let read = names.read(table, line);
                 let record = read.map_err(|why| Error::damaged(&file.name, format!("line {at}: {why}")))?;
@@ -70,7 +70,7 @@ impl Refill<'_> {
             }
         }
         if lines.rest().is_some() || entries != file.entries {
-            return Err(Error::damaged(&file.name, "it does not hold as many entries as were written"));
+            return Err(Error::damaged(&file.name, "its number of entries does not match the manifest"));
         }
         self.write_records(waiting).await
     }
@@ -96,7 +96,7 @@ impl Refill<'_> {
         }
         blocks.end().map_err(|why| Error::damaged(&file.name, why.to_string()))?;
         if entries != file.entries {
-            return Err(Error::damaged(&file.name, "it does not hold as many blocks as were written"));
+            return Err(Error::damaged(&file.name, "its number of blocks does not match the manifest"));
         }
         self.write_blocks(registry, version, waiting).await?;
         self.progress.step("sealing", &file.name);

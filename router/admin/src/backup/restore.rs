@@ -126,7 +126,7 @@ async fn shards_are_empty(cluster: &SharedCluster, shards: u32) -> Result<(), Er
                 ShardAnswer::Table { records, .. } if records.is_empty() => Ok(()),
                 ShardAnswer::Table { .. } => {
                     let what = table_file(table).trim_end_matches(".jsonl");
-                    Err(Error::NotEmpty(format!("shard {shard} holds entries ({what})")))
+                    Err(Error::NotEmpty(format!("shard {shard} contains entries ({what})")))
                 }
                 _ => Err(Error::Unexpected),
             }
@@ -140,14 +140,14 @@ async fn shards_are_empty(cluster: &SharedCluster, shards: u32) -> Result<(), Er
 async fn catalog(store: &Store, manifest: &Manifest) -> Result<Kept, Error> {
     let file = manifest.file(Holds::Catalog)?;
     if file.bytes > MAX_CATALOG {
-        return Err(Error::damaged(&file.name, "it is longer than a catalog can be"));
+        return Err(Error::damaged(&file.name, "it exceeds the maximum size of a catalog"));
     }
     let mut text = Vec::new();
     let mut source = store.read(manifest, file).await?;
     while let Some(piece) = source.next().await? {
         text.extend_from_slice(&piece);
     }
-    serde_json::from_slice(&text).map_err(|_| Error::damaged(&file.name, "it is not a catalog"))
+    serde_json::from_slice(&text).map_err(|_| Error::damaged(&file.name, "it is not a valid catalog"))
 }
 
 /// Has the shards take the active version of a registry, and the replicas have it ready.

@@ -85,7 +85,7 @@ impl Backups {
             pause = match self.tend(&schedule).await {
                 Ok(due) => due.saturating_sub(now_ms()).min(LOOK_MS),
                 Err(why) => {
-                    tracing::warn!(%why, "backup by schedule; trying again");
+                    tracing::warn!(%why, "scheduled backup failed; retrying");
                     RETRY_MS
                 }
             };
@@ -115,7 +115,7 @@ impl Backups {
             if let Err(why) = self.bounded("create", &progress, work).await {
                 // What is left of it would count as one that is being made.
                 if let Err(left) = store.remove(&name).await {
-                    tracing::warn!(name, %left, "delete what there is of a backup that failed");
+                    tracing::warn!(name, %left, "failed to delete the files of a failed backup");
                 }
                 return Err(why);
             }

@@ -92,17 +92,18 @@ impl Store {
         let (operator, folder) = match place.scheme() {
             "s3" => (bucket(&place, key, options, &RateLimit::new(u16::MAX))?, None),
             "file" => {
-                let path = place.url().to_file_path().map_err(|()| bad("not a folder of the router's machine"))?;
+                let path =
+                    place.url().to_file_path().map_err(|()| bad("must be a directory on the router's machine"))?;
                 // What is not mounted must not be written to what is below.
                 if !tokio::fs::metadata(&path).await.is_ok_and(|found| found.is_dir()) {
-                    return Err(bad("there is no such folder on the router's machine; make it first"));
+                    return Err(bad("the directory does not exist on the router's machine; create it first"));
                 }
                 if to_write && let Some(why) = data_folder(path.clone()).await {
                     return Err(bad(&why));
                 }
                 (folder(&path, to_write).map_err(|why| bad(&cause(&why)))?, Some(path))
             }
-            _ => return Err(bad("a place of backups is file:///folder or s3://bucket/path")),
+            _ => return Err(bad("a backup location must be file:///directory or s3://bucket/path")),
         };
         // Whatever is asked of it: a disk that is not there any more answers nothing, not even that.
         let limits = TimeoutLayer::new().with_timeout(IDLE).with_io_timeout(IDLE);
@@ -129,15 +130,15 @@ impl Store {
 
     /// The names of all backups, the newest first.
     pub async fn names(&self) -> Result<Vec<String>, Error> {
-        let failed = |why| failed("list", "the place", &why);
+        let failed = |why| failed("list", "the backup location", &why);
         let mut entries = self.operator.lister_options("/", ListOptions::default()).await.map_err(failed)?;
         let mut names = Vec::new();
         while let Some(entry) = entries.try_next().await.map_err(failed)? {
             let name = entry.name().trim_end_matches('/');
             if entry.metadata().is_dir() && is_backup_name(name) {
                 if names.len() == MAX_BACKUPS {
-                    let why = format!("there are more than {MAX_BACKUPS} backups");
-                    return Err(Error::Store { doing: "list", file: "the place".into(), why });
+                    let why = format!("it contains more than {MAX_BACKUPS} backups");
+                    return Err(Error::Store { doing: "list", file: "the backup location".into(), why });
                 }
                 names.push(name.to_owned());
             }
@@ -170,7 +171,7 @@ impl Store {
             Err(why) => return Err(failed("read", &path, &why)),
         };
         if size > manifest::MAX_BYTES as u64 {
-            return Err(Error::damaged(manifest::MANIFEST, "it is longer than a manifest can be"));
+            return Err(Error::damaged(manifest::MANIFEST, "it exceeds the maximum size of a manifest"));
         }
         let read = self.operator.read(&path).await.map_err(|why| failed("read", &path, &why))?;
         Ok(Some(read.to_vec()))
@@ -187,8 +188,12 @@ impl Store {
             sweep(&writing)?;
             private(&own)
         });
-        let made = made.await.unwrap_or_else(|_| Err(std::io::Error::other("it was given up")));
-        made.map_err(|why| Error::Store { doing: "make the folder of", file: backup.into(), why: why.to_string() })
+        let made = made.await.unwrap_or_else(|_| Err(std::io::Error::other("the task was aborted")));
+        made.map_err(|why| Error::Store {
+            doing: "create the directory for",
+            file: backup.into(),
+            why: why.to_string(),
+        })
     }
 
     /// Deletes a backup, complete or not. Its manifest goes first: without it there is none.
@@ -229,7 +234,7 @@ impl Store {
         let synced = tokio::task::spawn_blocking(move || {
             [inner, folder].into_iter().try_for_each(|folder| std::fs::File::open(folder)?.sync_all())
         });
-        let synced = synced.await.unwrap_or_else(|_| Err(std::io::Error::other("it was given up")));
+        let synced = synced.await.unwrap_or_else(|_| Err(std::io::Error::other("the task was aborted")));
         synced.map_err(|why| Error::Store { doing: "sync", file: backup.into(), why: why.to_string() })
     }
 
@@ -250,7 +255,7 @@ impl Store {
         // Not more than there should be; that there is more is found by its size.
         let size = self.operator.stat(&path).await.map_err(|why| unreadable(&file.name, &why))?.content_length();
         if size != file.bytes {
-            let why = format!("it has {size} bytes, and {} were written", file.bytes);
+            let why = format!("it has {size} bytes, but the manifest lists {}", file.bytes);
             return Err(Error::damaged(&file.name, why));
         }
         let stream = opened.into_stream(0..size).await.map_err(|why| unreadable(&file.name, &why))?;
@@ -293,10 +298,12 @@ async fn data_folder(path: PathBuf) -> Option<String> {
     let look = move || (dnc_data_dir::find(&path, |_| Vec::new()), dnc_data_dir::has_store(&path));
     let (found, has_store) = tokio::task::spawn_blocking(look).await.ok()?;
     match found.map(|found| found.first().map(|found| found.owner)) {
-        Ok(None | Some(Owner::Backups)) => {
-            has_store.then(|| "it is the data folder of a meta voter or a node; make another one for backups".into())
+        Ok(None | Some(Owner::Backups)) => has_store.then(|| {
+            "this is the data directory of a meta voter or a node; use a separate directory for backups".into()
+        }),
+        Ok(Some(theirs)) => {
+            Some(format!("this is the data directory of {theirs}; use a separate directory for backups"))
         }
-        Ok(Some(theirs)) => Some(format!("it is the data folder of {theirs}; make another one for backups")),
         Err(newer) => Some(newer.to_string()),
     }
 }
@@ -334,7 +341,7 @@ impl Sink {
         if done.is_err()
             && let Err(error) = within(&self.path, self.writer.abort()).await
         {
-            tracing::debug!(%error, "a part of a file is left");
+            tracing::debug!(%error, "failed to remove a partial backup file");
         }
         done
     }
@@ -363,7 +370,7 @@ impl Source<'_> {
     /// The next bytes. At the end, an error unless they were those that were written.
     pub async fn next(&mut self) -> Result<Option<Bytes>, Error> {
         let file = self.file;
-        let damaged = |_| Error::damaged(&file.name, "it does not open with the key that it was encrypted with");
+        let damaged = |_| Error::damaged(&file.name, "it cannot be decrypted with the key that it was encrypted with");
         while !self.has_ended {
             let stored = self.next_stored().await?;
             self.has_ended = stored.is_none();
@@ -395,7 +402,7 @@ impl Source<'_> {
         }
         let found = hex(&std::mem::take(&mut self.hash).finalize());
         if self.bytes != self.file.bytes || found != self.file.sha256 {
-            return Err(Error::damaged(&self.file.name, "its SHA-256 is not that of what was written"));
+            return Err(Error::damaged(&self.file.name, "its SHA-256 does not match the manifest"));
         }
         Ok(None)
     }
@@ -407,7 +414,7 @@ async fn within<T>(path: &str, work: impl Future<Output = opendal::Result<T>>) -
 }
 
 fn too_slow(file: &str) -> Error {
-    Error::Store { doing: "wait for", file: file.into(), why: "it took too long".into() }
+    Error::Store { doing: "access", file: file.into(), why: "timed out".into() }
 }
 
 fn failed(doing: &'static str, file: &str, why: &opendal::Error) -> Error {

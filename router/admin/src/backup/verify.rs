@@ -34,7 +34,7 @@ pub async fn list(store: &Store) -> Result<v1::BackupList, Error> {
 /// A backup's manifest, if it is complete.
 pub async fn manifest(store: &Store, name: &str) -> Result<Manifest, Error> {
     if !is_backup_name(name) {
-        let why = "the name of a backup is a time and eight hexadecimal digits, such as 20261121T155000Z-0123abcd";
+        let why = "must be a backup name: a time and 8 hexadecimal digits, such as 20261121T155000Z-0123abcd";
         return Err(Invalid::new("name", why).into());
     }
     match store.manifest(name).await? {

@@ -42,7 +42,9 @@ impl Operators {
         let wanted = |picture: &ClusterSnapshot| {
             let node = known(picture, node)?;
             if picture.catalog.duty(node) == Duty::Lost {
-                return Err(Error::Unfit(format!("node {node} was given up for lost: it is replaced, not drained")));
+                return Err(Error::Unfit(format!(
+                    "node {node} is marked as lost, so it cannot be drained; replace it instead"
+                )));
             }
             Ok(DesiredDuties { duties: vec![(node, Duty::Draining)], replacement: None })
         };
@@ -61,7 +63,7 @@ impl Operators {
     pub async fn recommission(&self, request: v1::RecommissionNodeRequest) -> Result<v1::ClusterNode, Error> {
         let node = request.node;
         self.set_duty(node, Duty::Serving, decide::deadline()).await?;
-        info!(node, "node serves again");
+        info!(node, "node recommissioned");
         let asked = self.ask().await;
         let found = asked.known.catalog.nodes.get(&node).ok_or(Error::UnknownNode(node))?;
         Ok(overview::node(&asked.picture(), found))
@@ -82,7 +84,7 @@ impl Operators {
             given => parse(given, "plan_id")?,
         };
         decide::propose(&self.cluster, &Change::CancelPlan { id }, decide::deadline()).await?;
-        info!(plan = %id, "plan cancelled");
+        info!(plan = %id, "plan canceled");
         progress_of(id, &self.ask().await).plan.ok_or(Error::NoPlan)
     }
 
@@ -130,7 +132,9 @@ impl Operators {
         if matches!(why, ChangeError::Refused(_)) {
             match self.set_duty(node, catalog.duty(node), deadline).await {
                 Ok(()) => return Err(why.into()),
-                Err(error) => warn!(node, %error, "take the duty of a node back"),
+                Err(error) => {
+                    warn!(node, %error, "failed to restore the node's previous state after the plan was rejected")
+                }
             }
         }
         Err(Error::HalfDone { node, duty, why })
@@ -162,7 +166,7 @@ pub fn replacing(picture: &ClusterSnapshot, old: NodeId, new: NodeId) -> Result<
     known(picture, old)?;
     let whole = picture.held_by(old).all(|(_, state)| !matches!(state, State::Missing | State::Away));
     if picture.answer(old).is_ok() && whole && !picture.is_idle(old) {
-        return unfit(format!("node {old} answers and has its data: drain it instead, or stop it first"));
+        return unfit(format!("node {old} is reachable and has its data: drain it instead, or stop it first"));
     }
     let duties = vec![(old, Duty::Lost)];
     if new == 0 {
@@ -170,13 +174,16 @@ pub fn replacing(picture: &ClusterSnapshot, old: NodeId, new: NodeId) -> Result<
     }
     known(picture, new)?;
     if new == old {
-        return unfit("a node does not replace itself: without its data it joins under another id".into());
+        return unfit("a node cannot replace itself: after losing its data, it rejoins with a new ID".into());
     }
     if picture.catalog.duty(new) != Duty::Serving {
-        return unfit(format!("node {new} is {}, and takes no replicas", overview::duty(picture.catalog.duty(new))));
+        return unfit(format!(
+            "node {new} is {} and cannot accept replicas",
+            overview::duty(picture.catalog.duty(new))
+        ));
     }
     if let Err(why) = picture.answer(new) {
-        return unfit(format!("node {new} does not answer ({why}), and takes no replicas"));
+        return unfit(format!("node {new} is unreachable ({why}) and cannot accept replicas"));
     }
     Ok(DesiredDuties { duties, replacement: Some((old, new)) })
 }

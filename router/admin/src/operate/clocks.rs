@@ -28,9 +28,8 @@ pub fn problems(compared: Option<&ClockComparison>, voters: Option<&VotersRespon
 fn problem(whose: &str, off: ClockOffset) -> Problem {
     Problem {
         severity: Severity::Degraded,
-        what: format!("the clock of {whose} is {off}; the ages of lists go by the cluster's clock"),
-        advice: "set the clock of that machine right, and have it follow a time server (chrony, systemd-timesyncd)"
-            .into(),
+        what: format!("the clock of {whose} is {off}; list ages are computed from the cluster clock instead"),
+        advice: "correct that machine's clock and synchronize it with NTP (chrony, systemd-timesyncd)".into(),
     }
 }
 

@@ -71,12 +71,12 @@ pub fn named(shards: &[ShardId]) -> String {
 fn not_placed(picture: &ClusterSnapshot) -> Problem {
     let joined = picture.catalog.nodes.len();
     let what = match &picture.catalog.founding {
-        None => "this router does not know the cluster yet".into(),
+        None => "this router has no cluster metadata yet".into(),
         Some(founding) => {
             format!("the shards are not placed: {joined} of {} nodes have joined", founding.initial_nodes)
         }
     };
-    let advice = "start the meta voters and the first nodes, and see that they reach each other".into();
+    let advice = "start the meta voters and the initial nodes, and check that they can reach each other".into();
     Problem { severity: Severity::Down, what, advice }
 }
 
@@ -86,9 +86,10 @@ fn being_restored(picture: &ClusterSnapshot) -> Option<Problem> {
     Some(Problem {
         severity: Severity::Down,
         what: format!(
-            "backup {backup} is being restored: until that is done no check is CLEAR and nothing else is changed"
+            "backup {backup} is being restored: until the restore finishes, no check returns CLEAR and other \
+             changes are rejected"
         ),
-        advice: "wait; if it was interrupted, restore the same backup again: dnc backup restore".into(),
+        advice: "wait for the restore; if it was interrupted, restore the same backup again: dnc backup restore".into(),
     })
 }
 
@@ -98,10 +99,11 @@ fn unconfirmed(picture: &ClusterSnapshot) -> Option<Problem> {
     Some(Problem {
         severity: Severity::Down,
         what: format!(
-            "the cluster was restored from backup {}, and opt-outs that came after that may be missing: what nothing lists is UNKNOWN",
+            "the cluster was restored from backup {}, and later opt-outs may be missing: unlisted numbers are UNKNOWN",
             restored.backup
         ),
-        advice: "bring them again (docs/backup.md says how), then: dnc backup confirm".into(),
+        advice: "re-enter the opt-outs received since the backup (see docs/backup.md), then run: dnc backup confirm"
+            .into(),
     })
 }
 
@@ -117,10 +119,10 @@ fn shards_at_a_loss(picture: &ClusterSnapshot) -> Vec<Problem> {
         problems.push(Problem {
             severity: Severity::Down,
             what: format!(
-                "{} without a majority of replicas: their numbers are UNKNOWN, and opt-outs for them fail",
+                "no quorum for {}: the affected numbers are UNKNOWN, and opt-outs for them fail",
                 named(&lost)
             ),
-            advice: "bring their nodes back; which they are is said below; if their data is gone for good: dnc cluster recover"
+            advice: "bring back the nodes listed below; if their data is permanently lost, run: dnc cluster recover"
                 .into(),
         });
     }
@@ -128,19 +130,17 @@ fn shards_at_a_loss(picture: &ClusterSnapshot) -> Vec<Problem> {
     if !vacant.is_empty() {
         problems.push(Problem {
             severity: Severity::Degraded,
-            what: format!("{} recovered without a majority, and not back to all replicas yet", named(&vacant)),
-            advice:
-                "wait: they are made anew by a plan as far as there are nodes for them; if there is none, add nodes"
-                    .into(),
+            what: format!("recovery without a quorum left {} under-replicated", named(&vacant)),
+            advice: "wait for the replicas to be rebuilt automatically; if no plan is running, add nodes".into(),
         });
     }
     if !leaderless.is_empty() {
         problems.push(Problem {
             severity: Severity::Down,
-            what: format!("{} without a leader: opt-outs for their numbers wait", named(&leaderless)),
-            advice:
-                "an election takes about two seconds; if it lasts, see that the nodes reach each other's Raft addresses"
-                    .into(),
+            what: format!("no leader for {}: opt-outs for the affected numbers are delayed", named(&leaderless)),
+            advice: "an election takes about 2 seconds; if this persists, check that the nodes can reach each other's \
+                Raft addresses"
+                .into(),
         });
     }
     problems
@@ -148,7 +148,7 @@ fn shards_at_a_loss(picture: &ClusterSnapshot) -> Vec<Problem> {
 
 /// What to do about a disk that is not well.
 pub const FOR_A_DISK: &str =
-    "make room on its disk or replace the disk; once it is well for some seconds it goes on by itself";
+    "free up disk space or replace the disk; writes resume automatically several seconds after it is healthy";
 
 /// What is not as it should be with one node.
 pub fn of_node(picture: &ClusterSnapshot, node: &Node) -> Vec<Problem> {
@@ -163,20 +163,23 @@ pub fn of_node(picture: &ClusterSnapshot, node: &Node) -> Vec<Problem> {
         problems.push(absent(picture, node, held, why));
     }
     if let Some(why) = picture.ailment(id) {
-        let what = format!("node {id} takes no writes and leads nothing: {why}; it answers checks");
+        let what = format!("node {id} is read-only and cannot lead: {why}; it still serves checks");
         problems.push(problem(Severity::Degraded, what, FOR_A_DISK.into()));
     }
     problems.extend(of_damage(picture, id));
     let missing = with(State::Missing);
     if !missing.is_empty() {
-        let what = format!("node {id} does not run its replicas of {}", named(&missing));
-        let advice = format!("see its log; if its disk is damaged, stop it and give it up: dnc cluster replace {id}");
+        let what = format!("node {id} is not running its replicas of {}", named(&missing));
+        let advice =
+            format!("check its log; if its disk is damaged, stop the node and replace it: dnc cluster replace {id}");
         problems.push(problem(Severity::Degraded, what, advice));
     }
     let loading = with(State::Loading);
     if !loading.is_empty() {
-        let what = format!("node {id} does not have in memory what checks of {} are judged by", named(&loading));
-        let advice = "wait: it reads them, or gets them from its peers; the others answer meanwhile".into();
+        let what = format!("node {id} has not loaded the active lists of {} into memory", named(&loading));
+        let advice =
+            "wait while it loads them from disk or from its peers; the other replicas serve checks in the meantime"
+                .into();
         problems.push(problem(Severity::Degraded, what, advice));
     }
     problems.extend(of_duty(picture, id, held));
@@ -187,27 +190,27 @@ pub fn of_node(picture: &ClusterSnapshot, node: &Node) -> Vec<Problem> {
 fn of_damage(picture: &ClusterSnapshot, id: NodeId) -> Option<Problem> {
     let (what, advice) = match picture.catalog.moves.repairs.get(&id)? {
         Repair::Granted if picture.catalog.recoveries.gave_up(id) => (
-            format!("node {id} was given up when shards were recovered without it"),
-            "wait: what is placed on it is made anew as far as there are nodes for that; if there is none, add nodes; if it \
-             comes back, it joins as another node, without its data"
+            format!("node {id} was abandoned when its shards were recovered without it"),
+            "wait for its replicas to be rebuilt automatically; if no plan is running, add nodes; if the node \
+             comes back, it joins with a new ID and without its data"
                 .into(),
         ),
         Repair::Waiting => (
-            format!("node {id} has found damage in its data, and waits for the word to give it up"),
-            "it is let go once no other node is being replaced, no plan is carried out, and each of its shards has a \
-             majority of whole replicas without it: bring nodes back that are away"
+            format!("node {id} found corrupt data and is waiting for approval to discard it"),
+            "bring back any nodes that are down; approval is automatic once no other node is being replaced, no \
+             plan is running, and each of its shards has a quorum of intact replicas without it"
                 .into(),
         ),
         Repair::Granted => (
-            format!("node {id} has found damage in its data, and gives it up"),
+            format!("node {id} found corrupt data and is discarding it"),
             format!(
-                "wait: it comes back by itself as another node; if it does not, start it again, or have its replicas \
-                 made anew elsewhere: dnc cluster replace {id}"
+                "wait for it to rejoin automatically with a new ID; if it does not, restart it, or rebuild its \
+                 replicas on another node: dnc cluster replace {id}"
             ),
         ),
         Repair::Succeeded(by) => (
-            format!("node {id} has given its damaged data up, and has come back as node {by}"),
-            format!("wait: its replicas are made anew there by a plan; if there is none: dnc cluster replace {id}"),
+            format!("node {id} discarded its corrupt data and rejoined as node {by}"),
+            format!("wait for its replicas to be rebuilt there; if no plan is running, run: dnc cluster replace {id}"),
         ),
     };
     Some(Problem { severity: Severity::Degraded, what, advice })
@@ -218,18 +221,22 @@ fn absent(picture: &ClusterSnapshot, node: &Node, held: usize, why: &str) -> Pro
     let id = node.id;
     let severity = if held > 0 { Severity::Degraded } else { Severity::Notice };
     let what = match held {
-        0 => format!("node {id} does not answer ({why}); it holds nothing"),
-        _ => format!("node {id} does not answer ({why}); {held} replicas are placed there"),
+        0 => format!("node {id} is unreachable ({why}); it has no replicas"),
+        _ => format!("node {id} is unreachable ({why}); it has {held} replicas"),
     };
     let advice = match picture.catalog.duty(id) {
-        Duty::Lost if held > 0 => "its replicas are made anew elsewhere by a plan: dnc cluster history".into(),
+        Duty::Lost if held > 0 => {
+            "its replicas are being rebuilt on other nodes; follow the progress: dnc cluster history".into()
+        }
         Duty::Lost => format!("dnc cluster decommission {id}"),
         _ if !node.is_reachable() => {
-            format!("whoever has its address has lost its data folder: dnc cluster replace {id}")
+            format!(
+                "it lost its data directory, and a new node now has its address; replace it: dnc cluster replace {id}"
+            )
         }
-        _ if held == 0 => format!("start it again, or let it go: dnc cluster decommission {id}"),
+        _ if held == 0 => format!("restart it, or remove it permanently: dnc cluster decommission {id}"),
         _ => format!(
-            "start it again at {}; if its data is lost, have its replicas made anew: dnc cluster replace {id}",
+            "restart it at {}; if its data is lost, rebuild its replicas: dnc cluster replace {id}",
             node.addresses.service
         ),
     };
@@ -243,23 +250,27 @@ fn of_duty(picture: &ClusterSnapshot, id: NodeId, held: usize) -> Option<Problem
     let leaves = plan.is_some_and(|plan| !plan.cancelled && plan.left.iter().any(|step| step.from == id));
     let notice = |what: String, advice: String| Some(Problem { severity: Severity::Notice, what, advice });
     match duty {
-        Duty::Serving if plan.is_none() && picture.is_idle(id) && picture.answer(id).is_ok() => {
-            notice(format!("node {id} holds no replicas"), "give it its share: dnc cluster plan, then apply".into())
-        }
+        Duty::Serving if plan.is_none() && picture.is_idle(id) && picture.answer(id).is_ok() => notice(
+            format!("node {id} has no replicas"),
+            "rebalance the cluster: dnc cluster plan, then dnc cluster apply".into(),
+        ),
         Duty::Serving => None,
         Duty::Draining | Duty::Lost if held > 0 && !leaves && plan.is_none() => Some(Problem {
             severity: if duty == Duty::Lost { Severity::Degraded } else { Severity::Notice },
-            what: format!("node {id} is to give up {held} replicas, and no plan moves them"),
-            advice: format!("dnc cluster apply; or dnc cluster recommission {id}"),
+            what: format!("node {id} still has {held} replicas to move off, but no plan is running"),
+            advice: format!(
+                "move them: dnc cluster apply; or return the node to service: dnc cluster recommission {id}"
+            ),
         }),
         Duty::Draining if picture.is_idle(id) => notice(
-            format!("node {id} is drained and holds nothing"),
-            format!("stop it and dnc cluster decommission {id}, or let it serve again: dnc cluster recommission {id}"),
+            format!("node {id} is drained and has no replicas"),
+            format!(
+                "stop it and run dnc cluster decommission {id}, or return it to service: dnc cluster recommission {id}"
+            ),
         ),
-        Duty::Lost if picture.is_idle(id) && picture.answer(id).is_ok() => notice(
-            format!("node {id} was given up for lost and holds nothing"),
-            format!("dnc cluster decommission {id}"),
-        ),
+        Duty::Lost if picture.is_idle(id) && picture.answer(id).is_ok() => {
+            notice(format!("node {id} is marked as lost and has no replicas"), format!("dnc cluster decommission {id}"))
+        }
         Duty::Draining | Duty::Lost => None,
     }
 }
@@ -302,7 +313,7 @@ mod tests {
         let catalog = four();
         let (healthy, tolerated, problems) = found(&catalog, &Stand::of(&catalog));
         assert!(healthy && tolerated == 1);
-        says(&problems, Severity::Notice, "node 4 holds no replicas", "dnc cluster plan");
+        says(&problems, Severity::Notice, "node 4 has no replicas", "dnc cluster plan");
         assert_eq!(problems.len(), 1);
     }
 
@@ -311,10 +322,15 @@ mod tests {
         let catalog = four();
         let (healthy, tolerated, problems) = found(&catalog, &Stand::of(&catalog).away(3));
         assert!(!healthy && tolerated == 0);
-        says(&problems, Severity::Degraded, "node 3 does not answer (no answer in time); 2 replicas", "replace 3");
+        says(
+            &problems,
+            Severity::Degraded,
+            "node 3 is unreachable (no answer in time); it has 2 replicas",
+            "replace 3",
+        );
         let (_, tolerated, problems) = found(&catalog, &Stand::of(&catalog).away(3).away(2));
         assert_eq!(tolerated, 0);
-        says(&problems, Severity::Down, "shards 0, 1 without a majority", "bring their nodes back");
+        says(&problems, Severity::Down, "no quorum for shards 0, 1", "bring back the nodes");
         assert_eq!(problems[0].severity, Severity::Down);
     }
 
@@ -325,8 +341,8 @@ mod tests {
         stand.replica(2, 0).has_view = false;
         let (healthy, tolerated, problems) = found(&catalog, &stand);
         assert!(!healthy && tolerated == 0);
-        says(&problems, Severity::Degraded, "node 3 does not run its replicas of shard 1", "see its log");
-        says(&problems, Severity::Degraded, "node 2 does not have in memory what checks of shard 0", "wait");
+        says(&problems, Severity::Degraded, "node 3 is not running its replicas of shard 1", "check its log");
+        says(&problems, Severity::Degraded, "node 2 has not loaded the active lists of shard 0", "wait");
     }
 
     #[test]
@@ -336,7 +352,7 @@ mod tests {
         (1..=3).for_each(|node| stand.replica(node, 1).leader = 0);
         let (healthy, _, problems) = found(&catalog, &stand);
         assert!(!healthy);
-        says(&problems, Severity::Down, "shard 1 without a leader", "two seconds");
+        says(&problems, Severity::Down, "no leader for shard 1", "2 seconds");
     }
 
     #[test]
@@ -349,7 +365,7 @@ mod tests {
         change(&mut catalog, Change::SetDuty { node: 3, duty: Duty::Lost });
         let (healthy, _, problems) = found(&catalog, &Stand::of(&catalog).away(3));
         assert!(!healthy);
-        says(&problems, Severity::Degraded, "no plan moves them", "recommission 3");
+        says(&problems, Severity::Degraded, "to move off, but no plan is running", "recommission 3");
     }
 
     #[test]
@@ -357,7 +373,12 @@ mod tests {
         let catalog = four();
         let (healthy, tolerated, problems) = found(&catalog, &Stand::of(&catalog).ailing(2, "its disk is full"));
         assert!(!healthy && tolerated == 1, "it votes and answers");
-        says(&problems, Severity::Degraded, "node 2 takes no writes and leads nothing: its disk is full", "make room");
+        says(
+            &problems,
+            Severity::Degraded,
+            "node 2 is read-only and cannot lead: its disk is full",
+            "free up disk space",
+        );
     }
 
     #[test]
@@ -366,13 +387,13 @@ mod tests {
         change(&mut catalog, Change::ReportDamage { incarnation: 3 });
         let (healthy, _, problems) = found(&catalog, &Stand::of(&catalog));
         assert!(!healthy);
-        says(&problems, Severity::Degraded, "node 3 has found damage in its data, and waits", "majority of whole");
+        says(&problems, Severity::Degraded, "node 3 found corrupt data and is waiting", "quorum of intact");
         change(&mut catalog, Change::GrantRepair { node: 3 });
         let (_, _, problems) = found(&catalog, &Stand::of(&catalog).away(3));
-        says(&problems, Severity::Degraded, "node 3 has found damage in its data, and gives it up", "replace 3");
+        says(&problems, Severity::Degraded, "node 3 found corrupt data and is discarding it", "replace 3");
         change(&mut catalog, Change::Succeed { damaged: 3, incarnation: 4 });
         let (_, _, problems) = found(&catalog, &Stand::of(&catalog).away(3));
-        says(&problems, Severity::Degraded, "has come back as node 4", "a plan");
+        says(&problems, Severity::Degraded, "rejoined as node 4", "rebuilt there");
     }
 
     #[test]
@@ -398,7 +419,7 @@ mod tests {
         catalog.restored = Some(restored(true));
         let (healthy, _, problems) = found(&catalog, &Stand::of(&catalog));
         assert!(!healthy);
-        says(&problems, Severity::Down, "00000005, and opt-outs that came after", "dnc backup confirm");
+        says(&problems, Severity::Down, "00000005, and later opt-outs", "dnc backup confirm");
         catalog.restored = Some(restored(false));
         assert!(found(&catalog, &Stand::of(&catalog)).0);
     }

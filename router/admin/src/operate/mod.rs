@@ -56,7 +56,7 @@ pub enum Error {
     #[error(transparent)]
     Invalid(#[from] Invalid),
     /// The cluster is not known yet, or its shards are not placed.
-    #[error("this router does not know the cluster yet, or its shards are not placed")]
+    #[error("this router has no cluster metadata yet, or the shards are not placed")]
     NotReady,
     /// No such node.
     #[error("there is no node {0}")]
@@ -65,15 +65,15 @@ pub enum Error {
     #[error("there is no shard {0}")]
     UnknownShard(u32),
     /// Nothing is being carried out.
-    #[error("no plan is being carried out")]
+    #[error("no plan is running")]
     NoPlan,
     /// A replica has nowhere to go.
-    #[error("this plan cannot work: {0}; nothing was changed")]
+    #[error("this plan is not possible: {0}; nothing was changed")]
     Impossible(#[from] Impossible),
     /// A group that has no majority cannot decide who belongs to it.
     #[error(
-        "this plan cannot work: {shard} has no majority of replicas that answer ({answering} of {all}), \
-         so nothing of it can move; bring its nodes back first, or see dnc cluster recover; nothing was changed",
+        "this plan is not possible: {shard} has no quorum ({answering} of {all} replicas are up), so its replicas \
+         cannot move; bring its nodes back first, or see dnc cluster recover; nothing was changed",
         shard = health::named(&[.0.id]), answering = .0.voting(), all = .0.replicas.len()
     )]
     Stuck(Shard),
@@ -171,7 +171,7 @@ impl Operators {
             wanted.duties.extend(replaced.duties);
             wanted.replacement = replaced.replacement;
         } else if request.replacement > 0 {
-            return Err(Invalid::new("replacement", "needs the node that is lost, too").into());
+            return Err(Invalid::new("replacement", "requires the lost node to be specified too").into());
         }
         Ok(possible(&picture, &wanted)?.told(&picture, moving::throttle(request.throttle)))
     }
@@ -199,7 +199,7 @@ impl Operators {
                 told.details.insert(0, format!("the number belongs to shard {shard}"));
                 Ok(told)
             }
-            None => Err(Invalid::new("what", "a phone number, a shard or a node").into()),
+            None => Err(Invalid::new("what", "must be a phone number, a shard or a node").into()),
         }
     }
 

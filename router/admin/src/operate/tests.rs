@@ -121,7 +121,7 @@ async fn a_lost_node_is_replaced_by_the_one_that_is_named() {
     let why = operators.replace(replace(3, 5)).await.expect_err("it is well");
     assert!(why.to_string().contains("drain it instead"), "{why}");
     away(&fake, 3);
-    for (bad, says) in [(3, "does not replace itself"), (9, "no node 9")] {
+    for (bad, says) in [(3, "cannot replace itself"), (9, "no node 9")] {
         let why = operators.replace(replace(3, bad)).await.expect_err(says).to_string();
         assert!(why.contains(says), "{why}");
     }

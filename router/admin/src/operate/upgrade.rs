@@ -27,7 +27,7 @@ impl Operators {
     pub async fn hold_level(&self, request: v1::HoldLevelRequest) -> Result<v1::ClusterUpgrade, Error> {
         let at = request.hold.then(|| self.cluster.known().catalog.level);
         decide::propose(&self.cluster, &Change::HoldLevel { at }, decide::deadline()).await?;
-        info!(?at, "the cluster's feature level is held, or let go");
+        info!(?at, "feature level hold changed");
         Ok(self.upgrade().await)
     }
 }
@@ -73,7 +73,7 @@ fn told(catalog: &Catalog, voters: &Result<VotersResponse, String>) -> v1::Clust
     let members = members(catalog, voters, &[]);
     let mut left: Vec<String> = Vec::new();
     if let Err(why) = voters {
-        left.push(format!("bring meta voters back: none answers ({why})"));
+        left.push(format!("bring the meta voters back: none is reachable ({why})"));
     }
     let newest = members.iter().max_by_key(|member| age(member));
     if let Some(newest) = newest {
@@ -85,10 +85,10 @@ fn told(catalog: &Catalog, voters: &Result<VotersResponse, String>) -> v1::Clust
     if let Some(next) = next.filter(|_| left.is_empty()) {
         left.push(match held {
             Some(held) => format!(
-                "let the feature level rise from {held} once no process is to go back to the release before: \
-                 dnc cluster upgrade --let-go"
+                "when you no longer need to roll back, finalize the upgrade so that the feature level can rise \
+                 from {held}: dnc cluster upgrade --let-go"
             ),
-            None => format!("wait some seconds: the feature level rises to {next} by itself"),
+            None => format!("wait a few seconds: the feature level rises to {next} automatically"),
         });
     }
     v1::ClusterUpgrade { level, held_at: held, members, left, revision: catalog.revision }
@@ -106,11 +106,11 @@ fn to_do(member: &v1::ClusterMember, newest: &v1::ClusterMember) -> String {
     let wanted = &newest.version;
     match role.as_str() {
         "voter" if version.is_empty() => {
-            format!("start meta voter{id} ({address}) with release {wanted}: it does not answer, or runs release 0.1")
+            format!("start meta voter{id} ({address}) with release {wanted}: it is unreachable or runs release 0.1")
         }
         "voter" => format!("upgrade meta voter{id} ({address}) from {version} to {wanted}"),
         "node" if address.is_empty() => {
-            format!("replace node{id}, whose address another node has taken: dnc cluster replace{id}")
+            format!("replace node{id}, because another node has taken its address: dnc cluster replace{id}")
         }
         role => {
             let version = if version.is_empty() { "0.1" } else { version };
@@ -166,7 +166,7 @@ mod tests {
 
     #[test]
     fn when_all_run_the_same_the_level_rises_unless_it_is_held() {
-        assert!(left([1; 4], [Some(1); 3], &[1])[0].starts_with("wait some seconds: the feature level rises to 1"));
+        assert!(left([1; 4], [Some(1); 3], &[1])[0].starts_with("wait a few seconds: the feature level rises to 1"));
         let (mut catalog, voters) = cluster([1; 4], [Some(1); 3], &[1]);
         change(&mut catalog, Change::HoldLevel { at: Some(0) });
         assert!(told(&catalog, &voters).left[0].contains("--let-go"));

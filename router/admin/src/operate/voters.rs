@@ -43,7 +43,7 @@ impl Operators {
         if let Some(none) = leaderless(&self.cluster.voters().await) {
             return Err(Error::Unfit(format!("{}: {}", none.what, none.advice)));
         }
-        warn!(voter, ?change, "the meta voters are to change");
+        warn!(voter, ?change, "changing the meta voters");
         let left = deadline.saturating_duration_since(Instant::now());
         let changed = self.cluster.change_voter(voter, change, left).await;
         let (_, known) = decide::heard(&self.cluster, changed, deadline).await?;
@@ -61,7 +61,7 @@ fn note(voters: u32) -> String {
     if voters == 0 || voters % 2 == 1 {
         return String::new();
     }
-    format!("{voters} voters bear no more failures than {}: add one, or remove one", voters - 1)
+    format!("{voters} voters tolerate no more failures than {}: add or remove one", voters - 1)
 }
 
 /// What is not as it should be with the meta voters. Checks and opt-outs go on without any of them.
@@ -79,16 +79,18 @@ fn leaderless(told: &Result<VotersResponse, String>) -> Option<Problem> {
         Ok(told) if told.decides() => return None,
         Ok(told) => {
             let voting = told.voters.iter().filter(|seen| seen.state() == VoterState::Votes).count();
-            format!("{voting} of {} take part", told.members().count())
+            format!("{voting} of {} are voting", told.members().count())
         }
-        Err(why) => format!("none answers: {why}"),
+        Err(why) => format!("none is reachable: {why}"),
     };
     Some(Problem {
         severity: Severity::Degraded,
         what: format!(
-            "the meta voters have no leader with a majority ({why}), so nothing is decided: no import, no rule, no node that joins"
+            "the meta group has no leader with a quorum ({why}), so imports, rule changes, node joins and other \
+             metadata changes are blocked"
         ),
-        advice: "an election takes about two seconds; if it lasts, bring voters back until a majority runs".into(),
+        advice: "an election takes about 2 seconds; if this persists, restart voters until a majority is running"
+            .into(),
     })
 }
 
@@ -108,9 +110,12 @@ fn unknown(voter: u64, told: &VotersResponse) -> Option<Problem> {
     let without = Some(started_without(voter, told)).filter(|without| !without.is_empty())?;
     Some(Problem {
         severity: Severity::Degraded,
-        what: format!("meta voter {voter} is not on the list (--voters) of {without}, so it is not reached from there"),
+        what: format!(
+            "meta voter {voter} is missing from the --voters list of {without}, so it is unreachable from there"
+        ),
         advice: format!(
-            "restart {without} with a list that names it; or have the others go on without it: dnc cluster remove-voter {voter}"
+            "restart {without} with a list that includes it, or remove it from the group: dnc cluster \
+             remove-voter {voter}"
         ),
     })
 }
@@ -123,44 +128,43 @@ fn of_voter(seen: &VoterSeen, without: &str) -> Option<Problem> {
         VoterState::Votes if why.is_empty() => return None,
         // Nobody could ask it: that is another problem.
         _ if seen.belongs() && address.is_empty() => return None,
-        VoterState::Votes => {
-            (format!("meta voter {voter} takes no writes and leads nothing: {why}"), FOR_A_DISK.to_owned())
-        }
+        VoterState::Votes => (format!("meta voter {voter} is read-only and cannot lead: {why}"), FOR_A_DISK.to_owned()),
         VoterState::Learns => (
-            format!("meta voter {voter} has begun anew, and does not vote yet"),
-            "wait: it votes by itself once it has what the others have decided".to_owned(),
+            format!("meta voter {voter} is catching up and is not voting yet"),
+            "wait: it starts voting automatically when it has caught up".to_owned(),
         ),
         VoterState::Lost => (
-            format!("meta voter {voter} has lost its data folder, and takes no part"),
-            format!("have it begin anew: dnc cluster replace-voter {voter}"),
+            format!("meta voter {voter} lost its data directory and is not participating"),
+            format!("replace it: dnc cluster replace-voter {voter}"),
         ),
         VoterState::New => {
             severity = Severity::Notice;
             let restart = match without {
                 "" => String::new(),
                 without => {
-                    format!("restart {without} with a list (--voters) that names it, one after the other; then ")
+                    format!("restart {without}, one at a time, with a --voters list that includes it; then ")
                 }
             };
             (
-                format!("meta voter {voter} is there, and does not take part yet"),
-                format!("{restart}have it take part: dnc cluster add-voter {voter}"),
+                format!("meta voter {voter} is running but has not been added to the group"),
+                format!("{restart}add it: dnc cluster add-voter {voter}"),
             )
         }
         VoterState::Outside => {
             severity = Severity::Notice;
             (
-                format!("meta voter {voter} is on the voters' lists (--voters), and does not belong to them ({why})"),
+                format!("meta voter {voter} is in the --voters lists but is not a member of the group ({why})"),
                 format!(
-                    "take it off the lists; or start it with an empty data folder, then: dnc cluster add-voter {voter}"
+                    "remove it from the lists, or start it with an empty data directory and run: dnc cluster \
+                     add-voter {voter}"
                 ),
             )
         }
         VoterState::Silent | VoterState::Unspecified => (
-            format!("meta voter {voter} does not answer ({why})"),
+            format!("meta voter {voter} is unreachable ({why})"),
             format!(
-                "start it again at {address}; if its data is lost or damaged, start it with an empty data folder, then: \
-                 dnc cluster replace-voter {voter}"
+                "restart it at {address}; if its data is lost or corrupt, start it with an empty data directory \
+                 and run: dnc cluster replace-voter {voter}"
             ),
         ),
     };
@@ -189,7 +193,7 @@ mod tests {
     async fn a_voter_that_has_lost_its_folder_begins_anew_when_it_is_told_to() {
         use VoterState::{Learns, Lost, Votes};
         let (fake, operators) = operators([Votes, Votes, Lost]);
-        assert_eq!(said(&operators).await, ["have it begin anew: dnc cluster replace-voter 3"]);
+        assert_eq!(said(&operators).await, ["replace it: dnc cluster replace-voter 3"]);
         for _ in 0..2 {
             let replaced = operators.replace_voter(v1::ReplaceVoterRequest { voter: 3 }).await.expect("it is lost");
             assert_eq!((replaced.voter, replaced.revision), (3, fake.known().catalog.revision));
@@ -205,7 +209,8 @@ mod tests {
         use VoterState::{Silent, Votes};
         let (_, operators) = operators([Votes, Votes, Silent]);
         assert!(
-            said(&operators).await[0].contains("start it with an empty data folder, then: dnc cluster replace-voter 3")
+            said(&operators).await[0]
+                .contains("start it with an empty data directory and run: dnc cluster replace-voter 3")
         );
         for (voter, kind) in [(1, Kind::Precondition), (3, Kind::Precondition), (4, Kind::NotFound)] {
             let why = operators.replace_voter(v1::ReplaceVoterRequest { voter }).await.expect_err("it stays");
@@ -217,28 +222,28 @@ mod tests {
     async fn without_a_majority_nobody_is_replaced() {
         use VoterState::{Lost, Silent, Votes};
         let (_, operators) = operators([Votes, Silent, Lost]);
-        assert!(said(&operators).await[0].contains("bring voters back until a majority runs"));
+        assert!(said(&operators).await[0].contains("restart voters until a majority is running"));
         let why = operators.replace_voter(v1::ReplaceVoterRequest { voter: 3 }).await.expect_err("no majority");
-        assert!(why.kind() == Kind::Precondition && why.to_string().contains("1 of 3 take part"), "{why}");
+        assert!(why.kind() == Kind::Precondition && why.to_string().contains("1 of 3 are voting"), "{why}");
     }
 
     #[tokio::test]
     async fn a_voter_is_added_and_removed_and_an_even_number_is_worth_a_note() {
         use VoterState::{New, Outside, Votes};
         let (fake, operators) = operators([Votes, Votes, Votes, New]);
-        assert_eq!(said(&operators).await, ["have it take part: dnc cluster add-voter 4"]);
+        assert_eq!(said(&operators).await, ["add it: dnc cluster add-voter 4"]);
         let status = operators.status().await;
         assert!(status.problems.iter().any(|problem| problem.severity == "notice" && problem.what.contains("voter 4")));
         assert!(status.members.iter().all(|member| member.id != Some(4) || member.role != "voter"));
         for _ in 0..2 {
             let added = operators.add_voter(v1::AddVoterRequest { voter: 4 }).await.expect("it is there");
             assert_eq!((added.voter, added.voters), (4, 4));
-            assert_eq!(added.note, "4 voters bear no more failures than 3: add one, or remove one");
+            assert_eq!(added.note, "4 voters tolerate no more failures than 3: add or remove one");
         }
         let removed = operators.remove_voter(v1::RemoveVoterRequest { voter: 2 }).await.expect("it may go");
         assert_eq!((removed.voters, removed.note.as_str()), (3, ""));
         assert_eq!(fake.shared().voters().await.expect("told").voters[1].state(), Outside);
-        assert!(said(&operators).await.iter().any(|advice| advice.starts_with("take it off the lists")));
+        assert!(said(&operators).await.iter().any(|advice| advice.starts_with("remove it from the lists")));
         let why = operators.add_voter(v1::AddVoterRequest { voter: 2 }).await.expect_err("its folder is an old one");
         assert_eq!(why.kind(), Kind::Precondition, "{why}");
     }
@@ -248,8 +253,7 @@ mod tests {
         use VoterState::{New, Votes};
         let (fake, operators) = operators([Votes, Votes, New]);
         fake.voters_know(&[1, 2]);
-        let restart =
-            "restart voters 1, 2 with a list (--voters) that names it, one after the other; then have it take part";
+        let restart = "restart voters 1, 2, one at a time, with a --voters list that includes it; then add it";
         assert!(said(&operators).await[0].starts_with(restart));
         fake.voters_are([Votes; 3]);
         fake.voters_know(&[1, 3]);

@@ -15,16 +15,16 @@ use super::snapshot::{ClusterSnapshot, Shard, State};
 /// What a shard is doing; `None` if there is no such shard.
 pub fn shard(picture: &ClusterSnapshot, id: ShardId) -> Option<v1::Explanation> {
     let shard = picture.shard(id)?;
-    let answering = format!("{} of {} replicas answer", shard.voting(), shard.replicas.len());
+    let answering = format!("{} of {} replicas are up", shard.voting(), shard.replicas.len());
     let plan = picture.catalog.moves.plan.as_ref();
     let step = plan.and_then(|plan| plan.current(id));
     let state = match (shard.leader, shard.tolerates()) {
-        (_, None) => format!("it has no majority: {answering}; its numbers are UNKNOWN, and opt-outs for them fail"),
-        (None, _) => format!("nobody leads it: {answering}; opt-outs for its numbers wait"),
+        (_, None) => format!("it has no quorum: {answering}; its numbers are UNKNOWN, and opt-outs for them fail"),
+        (None, _) => format!("it has no leader: {answering}; opt-outs for its numbers are delayed"),
         (Some(leader), _) => match step {
             None => format!("it is led by node {leader}; {answering}"),
             Some(step) => format!(
-                "it is led by node {leader}; {answering}; its replica on node {} moves to node {}",
+                "it is led by node {leader}; {answering}; its replica on node {} is moving to node {}",
                 step.from, step.to
             ),
         },
@@ -33,7 +33,7 @@ pub fn shard(picture: &ClusterSnapshot, id: ShardId) -> Option<v1::Explanation> 
         shard.replicas.iter().map(|replica| replica_in_words(picture, shard, *replica)).collect();
     details.extend(picture.catalog.recoveries.of(id).map(|(recovery, from)| {
         format!(
-            "it was recovered without a majority at {}, from node {}: what only nodes {:?} had is lost ({})",
+            "it was recovered without a quorum at {}, from node {}: writes that only nodes {:?} had are lost ({})",
             clock::time(recovery.at_ms),
             from.node,
             recovery.lost.keys().collect::<Vec<_>>(),
@@ -41,7 +41,7 @@ pub fn shard(picture: &ClusterSnapshot, id: ShardId) -> Option<v1::Explanation> 
         )
     }));
     if !shard.vacant.is_empty() {
-        details.push(format!("{} of its replicas are to be made anew since", shard.vacant.len()));
+        details.push(format!("{} of its replicas still have to be rebuilt after the recovery", shard.vacant.len()));
     }
     let mut advice = Vec::new();
     if let (Some(step), Some(plan)) = (step, plan) {
@@ -52,7 +52,9 @@ pub fn shard(picture: &ClusterSnapshot, id: ShardId) -> Option<v1::Explanation> 
     let nodes = picture.catalog.hosts(id).into_iter().filter_map(|node| picture.catalog.nodes.get(&node));
     advice.extend(nodes.flat_map(|node| pressing(picture, node)));
     if advice.is_empty() && shard.leader.is_none() {
-        advice.push("wait two seconds for an election; if none succeeds, see that the nodes reach each other".into());
+        advice.push(
+            "wait 2 seconds for an election; if no leader is elected, check that the nodes can reach each other".into(),
+        );
     }
     Some(v1::Explanation { subject: format!("shard {}", id.0), state, details, advice })
 }
@@ -64,14 +66,14 @@ pub fn node(picture: &ClusterSnapshot, id: NodeId) -> Option<v1::Explanation> {
     let held = picture.held_by(id).count();
     let led = picture.shards.iter().filter(|shard| shard.leader == Some(id)).count();
     let duty = match picture.catalog.duty(id) {
-        Duty::Serving => "it serves",
+        Duty::Serving => "it is in service",
         Duty::Draining => "it is being drained",
-        Duty::Lost => "it was given up for lost",
+        Duty::Lost => "it is marked as lost",
     };
-    let answers = answer.map_or_else(|why| format!("does not answer: {why}"), |_| "answers".into());
-    let state = format!("{duty} and {answers}; {held} replicas are placed there, and it leads {led} shards");
+    let answers = answer.map_or_else(|why| format!("is unreachable: {why}"), |_| "is reachable".into());
+    let state = format!("{duty} and {answers}; it has {held} replicas and leads {led} shards");
     let mut details = vec![format!(
-        "routers reach it at {}, its peers at {}; zone {}",
+        "service address {}, Raft address {}, zone {}",
         or_none(&known.addresses.service),
         or_none(&known.addresses.raft),
         or_none(&known.zone)
@@ -82,10 +84,10 @@ pub fn node(picture: &ClusterSnapshot, id: NodeId) -> Option<v1::Explanation> {
         };
         let (leaving, coming) = (shards(&|step| step.from == id), shards(&|step| step.to == id));
         if !leaving.is_empty() {
-            details.push(format!("{} replicas still leave it: {}", leaving.len(), named(&leaving)));
+            details.push(format!("{} replicas still to move off it: {}", leaving.len(), named(&leaving)));
         }
         if !coming.is_empty() {
-            details.push(format!("{} replicas still come to it: {}", coming.len(), named(&coming)));
+            details.push(format!("{} replicas still to move to it: {}", coming.len(), named(&coming)));
         }
     }
     let problems = health::of_node(picture, known);
@@ -103,12 +105,12 @@ fn pressing<'a>(picture: &'a ClusterSnapshot, node: &'a Node) -> impl Iterator<I
 
 fn replica_in_words(picture: &ClusterSnapshot, shard: &Shard, (node, state): (NodeId, State)) -> String {
     match state {
-        State::Leader => format!("node {node} leads"),
-        State::Follower if shard.leader.is_some() => format!("node {node} follows"),
-        State::Follower => format!("node {node} answers and knows of no leader"),
-        State::Loading => format!("node {node} votes, and is reading what checks are judged by"),
-        State::Missing => format!("node {node} answers, and does not run the replica"),
-        State::Away => format!("node {node} does not answer: {}", picture.answer(node).err().unwrap_or("silent")),
+        State::Leader => format!("node {node} is the leader"),
+        State::Follower if shard.leader.is_some() => format!("node {node} is a follower"),
+        State::Follower => format!("node {node} is reachable but has no leader"),
+        State::Loading => format!("node {node} is voting, but is still loading the active lists"),
+        State::Missing => format!("node {node} is reachable but is not running the replica"),
+        State::Away => format!("node {node} is unreachable: {}", picture.answer(node).err().unwrap_or("no response")),
     }
 }
 
@@ -129,34 +131,38 @@ fn move_in_words(
     };
     let replicas: Vec<NodeId> = shard.replicas.iter().map(|(node, _)| *node).collect();
     match step::next(step, &replicas, group.as_ref(), taker, cancelled) {
-        Step::Wait(Waiting::Leader) => ("the move waits for a leader that tells of its group".into(), None),
-        Step::Wait(Waiting::Commit) => ("the move waits until the group has settled who belongs to it".into(), None),
+        Step::Wait(Waiting::Leader) => {
+            ("the move is waiting for a leader to report the shard's membership".into(), None)
+        }
+        Step::Wait(Waiting::Commit) => ("the move is waiting for a membership change to commit".into(), None),
         Step::Wait(Waiting::Start) if picture.answer(to).is_err() => (
-            format!("the move waits for node {to}, which does not answer"),
-            Some("start the node that takes the replica again, or dnc cluster cancel and plan anew"),
+            format!("the move is waiting for node {to}, which is unreachable"),
+            Some("restart the target node, or run dnc cluster cancel and create a new plan"),
         ),
         Step::Wait(Waiting::Start) => (
-            format!("the move waits until node {to} runs the new replica"),
-            Some("if it lasts, see the log of the node that takes the replica"),
+            format!("the move is waiting for node {to} to start the new replica"),
+            Some("if this persists, check the target node's log"),
         ),
         Step::Wait(Waiting::CatchUp) => {
             let behind = group.as_ref().map_or(0, |group| behind(group, to));
-            (format!("the new replica on node {to} catches up; it is {behind} log entries behind"), None)
+            (format!("the new replica on node {to} is catching up; it is {behind} log entries behind"), None)
         }
         Step::Wait(Waiting::View) => {
-            (format!("the new replica on node {to} reads what checks are judged by into memory"), None)
+            (format!("the new replica on node {to} is loading the active lists into memory"), None)
         }
         Step::Wait(Waiting::Strange) => (
-            "the group's voters are neither those before the move nor those after it".into(),
-            Some("a change of the group was made that the plan does not know of: dnc cluster cancel, and report it"),
+            "the shard's voters match neither the placement before the move nor the one after it".into(),
+            Some("the membership was changed outside the plan: run dnc cluster cancel, and report this as a bug"),
         ),
-        Step::AddLearner => (format!("the move comes next, or begins: node {to} is to receive the log"), None),
-        Step::Transfer(heir) => (format!("node {from} is to hand the leadership to node {heir}"), None),
-        Step::SetVoters(_) => (format!("node {to} is to vote in the place of node {from}"), None),
-        Step::FinishJoint => ("a change of voters that was left half done is to be finished".into(), None),
-        Step::RemoveLearner => (format!("the plan was cancelled: the new replica on node {to} is taken back"), None),
-        Step::Finish => ("the group is as the move wants it; the catalog is about to say so".into(), None),
-        Step::Drop => ("the plan was cancelled before this move began".into(), None),
+        Step::AddLearner => {
+            (format!("the move is queued or starting: node {to} will receive the log as a learner"), None)
+        }
+        Step::Transfer(heir) => (format!("node {from} will transfer leadership to node {heir}"), None),
+        Step::SetVoters(_) => (format!("node {to} will replace node {from} as a voter"), None),
+        Step::FinishJoint => ("an interrupted membership change will be completed".into(), None),
+        Step::RemoveLearner => (format!("the plan was canceled: the new replica on node {to} is being removed"), None),
+        Step::Finish => ("the membership change is complete; the catalog is about to record the move".into(), None),
+        Step::Drop => ("the plan was canceled before this move started".into(), None),
     }
 }
 
@@ -211,8 +217,8 @@ mod tests {
     fn a_shard_that_is_well_says_who_leads_and_needs_nothing() {
         let catalog = four();
         let told = of_shard(&catalog, &Stand::of(&catalog));
-        assert_eq!(told.state, "it is led by node 1; 3 of 3 replicas answer");
-        assert_eq!(told.details, ["node 1 leads", "node 2 follows", "node 3 follows"]);
+        assert_eq!(told.state, "it is led by node 1; 3 of 3 replicas are up");
+        assert_eq!(told.details, ["node 1 is the leader", "node 2 is a follower", "node 3 is a follower"]);
         assert!(told.advice.is_empty());
         assert_eq!(shard(&ClusterSnapshot::new(&catalog, &[]), ShardId(2)), None);
     }
@@ -221,9 +227,9 @@ mod tests {
     fn a_shard_that_lacks_replicas_says_whose_and_what_to_do_with_each() {
         let catalog = four();
         let told = of_shard(&catalog, &Stand::of(&catalog).away(3).away(2));
-        assert!(told.state.contains("no majority: 1 of 3"), "{}", told.state);
-        assert_eq!(told.details[2], "node 3 does not answer: no answer in time");
-        assert!(told.advice[0].starts_with("node 2: start it again at n2:1"), "{:?}", told.advice);
+        assert!(told.state.contains("no quorum: 1 of 3"), "{}", told.state);
+        assert_eq!(told.details[2], "node 3 is unreachable: no answer in time");
+        assert!(told.advice[0].starts_with("node 2: restart it at n2:1"), "{:?}", told.advice);
         assert_eq!(told.advice.len(), 2);
     }
 
@@ -232,10 +238,10 @@ mod tests {
         let catalog = moving();
         let waits = |stand: &Stand| of_shard(&catalog, stand).details[3].clone();
         let since = catalog.moves.plan.as_ref().expect("a plan").since;
-        assert!(waits(&Stand::of(&catalog)).contains("until node 4 runs"));
-        assert!(waits(&Stand::of(&catalog).away(4)).contains("node 4, which does not answer"));
+        assert!(waits(&Stand::of(&catalog)).contains("for node 4 to start"));
+        assert!(waits(&Stand::of(&catalog).away(4)).contains("node 4, which is unreachable"));
         let mut stand = Stand::of(&catalog).learns(4, 0, &[1, 2, 3], since);
-        assert!(waits(&stand).contains("node 4 is to receive the log"));
+        assert!(waits(&stand).contains("node 4 will receive the log"));
         stand.replica(1, 0).group.as_mut().expect("told").learners = vec![4];
         assert!(waits(&stand).contains("it is 100 log entries behind"));
         let at = Some(wire::LogPosition { term: 1, index: 99 });
@@ -243,7 +249,7 @@ mod tests {
         stand.replica(4, 0).has_view = false;
         assert!(waits(&stand).contains("into memory"));
         stand.replica(4, 0).has_view = true;
-        assert!(waits(&stand).contains("node 4 is to vote in the place of node 3"));
+        assert!(waits(&stand).contains("node 4 will replace node 3 as a voter"));
     }
 
     #[test]
@@ -252,9 +258,9 @@ mod tests {
         let stand = Stand::of(&catalog);
         let picture = ClusterSnapshot::new(&catalog, &stand.nodes);
         let told = node(&picture, 3).expect("there");
-        assert!(told.state.starts_with("it is being drained and answers; 2 replicas"), "{}", told.state);
-        assert_eq!(told.details[1], "1 replicas still leave it: shard 0");
-        assert_eq!(node(&picture, 4).expect("there").details[1], "1 replicas still come to it: shard 0");
+        assert!(told.state.starts_with("it is being drained and is reachable; it has 2 replicas"), "{}", told.state);
+        assert_eq!(told.details[1], "1 replicas still to move off it: shard 0");
+        assert_eq!(node(&picture, 4).expect("there").details[1], "1 replicas still to move to it: shard 0");
         assert_eq!(node(&picture, 9), None);
         let stand = Stand::of(&catalog).away(2);
         let told = node(&ClusterSnapshot::new(&catalog, &stand.nodes), 2).expect("there");

@@ -26,7 +26,7 @@ impl Reports {
     pub async fn warm(&self, shards: Vec<u32>) -> Result<v1::WarmCacheReport, Invalid> {
         let there = self.cluster.known().catalog.shard_map.shards();
         if shards.iter().any(|shard| *shard >= there) {
-            return Err(Invalid::new("shards", format!("there are {there} shards, the first of them is 0")));
+            return Err(Invalid::new("shards", format!("the cluster has {there} shards, numbered from 0")));
         }
         let mut report = v1::WarmCacheReport::default();
         for asked in self.cluster.warm(shards, Instant::now() + WARM).await {

@@ -58,16 +58,16 @@ pub enum Error {
     #[error(transparent)]
     Invalid(#[from] Invalid),
     /// All tenants, asked for by one that may not.
-    #[error("only the default tenant may ask for all tenants")]
+    #[error("only the default tenant can request data for all tenants")]
     NotTheirs,
     /// The cluster is not known yet.
-    #[error("this router does not know the cluster yet")]
+    #[error("this router has no cluster metadata yet")]
     NotReady,
     /// A shard did not answer. A sum without it would be wrong, so there is none.
-    #[error("the report is not complete: {0}")]
+    #[error("the report is incomplete: {0}")]
     Incomplete(#[from] QueryError),
     /// A shard answered what it was not asked.
-    #[error("shard {0} gave an unexpected answer")]
+    #[error("shard {0} returned an unexpected response")]
     Unexpected(ShardId),
 }
 

@@ -25,7 +25,7 @@ impl Period {
         }
         let period = Period { first, last };
         if period.day_count() > MAX_DAYS {
-            return Err(Invalid::new("end_date", format!("a report is about {MAX_DAYS} days at most")));
+            return Err(Invalid::new("end_date", format!("a report can cover at most {MAX_DAYS} days")));
         }
         Ok(period)
     }
@@ -63,10 +63,10 @@ impl Period {
 
 fn parse(field: &'static str, text: &str) -> Result<Date, Invalid> {
     if text.is_empty() {
-        return Err(Invalid::new(field, "is required: a day as YYYY-MM-DD"));
+        return Err(Invalid::new(field, "is required: a date as YYYY-MM-DD"));
     }
     let plain = text.len() == 10 && text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-');
-    text.parse().ok().filter(|_| plain).ok_or_else(|| Invalid::new(field, "must be a day as YYYY-MM-DD"))
+    text.parse().ok().filter(|_| plain).ok_or_else(|| Invalid::new(field, "must be a date as YYYY-MM-DD"))
 }
 
 fn day_of(ms: u64) -> Option<Date> {

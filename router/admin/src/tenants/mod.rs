@@ -51,11 +51,12 @@ pub enum Error {
     Loosens(#[source] Denied),
     /// The audit retention would shrink.
     #[error(
-        "records would be kept for fewer days than now, and older ones destroyed within the hour: say `shorten` if that is meant"
+        "this shortens the audit retention, and older records would be destroyed within an hour: set the \
+         `shorten` option to confirm"
     )]
     Shortens,
     /// The cluster's feature level is too low.
-    #[error("this setting needs feature level {TENANT_ISOLATION}; `dnc cluster upgrade` shows what is left to do")]
+    #[error("this setting needs feature level {TENANT_ISOLATION}; `dnc cluster upgrade` shows the remaining steps")]
     NotUpgraded,
     /// It is not decided, or not everywhere.
     #[error(transparent)]

@@ -21,7 +21,7 @@ pub fn read(
             None => still_there(&base.holds, catalog),
             Some(v1::Holds { everything: true, registries }) if registries.is_empty() => Holds::Everything,
             Some(v1::Holds { everything: true, .. }) => {
-                return Err(Invalid::new("holds", "either everything or some registries"));
+                return Err(Invalid::new("holds", "must be either everything or a list of registries, not both"));
             }
             Some(holds) => Holds::These(areas("holds", catalog, &holds.registries, true)?),
         },
@@ -66,7 +66,7 @@ pub fn drop_held(holds: &mut Holds, catalog: &Catalog, names: &[String]) -> Resu
         let registry = registry.ok_or_else(|| Invalid::new("drops", format!("there is no registry {name:?}")))?;
         match holds {
             Holds::Everything => {
-                let why = "the tenant holds everything; say which registries it holds instead";
+                let why = "the tenant is subscribed to all registries; set the registries that it should keep instead";
                 return Err(Invalid::new("drops", why));
             }
             Holds::These(registries) => _ = registries.remove(&registry.id),
@@ -89,15 +89,15 @@ fn areas(
         let registry = catalog.registry_named(&given.registry).ok_or_else(|| bad("does not exist"))?;
         let areas = match (given.all, given.areas.as_slice()) {
             (true, []) => AreaSet::All,
-            (true, _) | (false, []) => return Err(bad("needs either all areas or some")),
+            (true, _) | (false, []) => return Err(bad("must have either all area codes or a list of area codes")),
             (false, areas) => {
                 let regions = Regions::read(areas, registry.kind, &registry.settings);
-                let regions = regions.map_err(|why| bad(&format!("has an area that cannot be: {why}")))?;
+                let regions = regions.map_err(|why| bad(&format!("has an invalid area code: {why}")))?;
                 if whole && regions.whole { AreaSet::All } else { AreaSet::These(regions.areas) }
             }
         };
         if found.insert(registry.id, areas).is_some() {
-            return Err(bad("is named twice"));
+            return Err(bad("is listed twice"));
         }
     }
     Ok(found)

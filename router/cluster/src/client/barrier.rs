@@ -14,7 +14,11 @@ const SHARDS_AT_ONCE: usize = 16;
 
 /// Shards that did not get the barrier.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{} shards could not be told in time, the first of them {}", .0.len(), .0.first().map_or(0, |shard| shard.0))]
+#[error(
+    "{} shards did not confirm the change in time, starting with shard {}",
+    .0.len(),
+    .0.first().map_or(0, |shard| shard.0)
+)]
 pub struct BarrierError(pub Vec<ShardId>);
 
 /// The barriers that this process writes, one at a time.
@@ -51,7 +55,7 @@ impl ClusterClient {
         let failed: Vec<ShardId> = futures::stream::iter(shards())
             .map(|shard| async move {
                 let error = self.write(shard, command, deadline).await.err()?;
-                tracing::warn!(shard = shard.0, revision, %error, "write the barrier");
+                tracing::warn!(shard = shard.0, revision, %error, "failed to write the barrier");
                 Some(shard)
             })
             .buffer_unordered(SHARDS_AT_ONCE)

@@ -23,13 +23,13 @@ const RETRY: RetryPolicy = RetryPolicy::exact(Duration::from_millis(10), Duratio
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum QueryError {
     /// No leader answered.
-    #[error("no leader of shard {0} answered in time")]
+    #[error("no leader of shard {0} responded in time")]
     NoAnswer(ShardId),
     /// The shards are not placed yet.
     #[error("the shards are not placed yet")]
     NotPlaced,
     /// The answer cannot be read.
-    #[error("the answer of shard {0} cannot be read")]
+    #[error("failed to decode the response of shard {0}")]
     BadAnswer(ShardId),
 }
 
@@ -118,7 +118,7 @@ impl ClusterClient {
             Some(Outcome::Answer(answer)) => Attempt::Answered(answer),
             Some(Outcome::NotLeader(leader)) => Attempt::NotLeader(leader),
             Some(Outcome::Unavailable(why)) => {
-                tracing::debug!(node, shard = shard.0, why, "query: no answer");
+                tracing::debug!(node, shard = shard.0, why, "shard query unavailable");
                 Attempt::Failed
             }
             None => {

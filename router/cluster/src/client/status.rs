@@ -136,12 +136,12 @@ impl ClusterClient {
                 match timeout(limit, ask(client, request)).await {
                     Ok(Ok(response)) => Ok(response.into_inner()),
                     Ok(Err(status)) => Err(status.message().to_owned()),
-                    Err(_) => Err("no answer in time".to_owned()),
+                    Err(_) => Err("request timed out".to_owned()),
                 }
             };
             let result = answered.await.and_then(|response| {
                 let answered = node_of(&response);
-                let why = || format!("node {answered} answers at the address of node {node}");
+                let why = || format!("node {answered} responded at the address of node {node}");
                 if self.is_from(node, answered) { Ok(response) } else { Err(why()) }
             });
             (node, result)

@@ -28,7 +28,7 @@ pub enum WriteError {
     #[error("no leader of shard {0} was found in time")]
     NoLeader(ShardId),
     /// Surely not done: its leader takes no writes now, and nobody else took over in time.
-    #[error("shard {shard} takes no writes now: {why}")]
+    #[error("shard {shard} is not accepting writes: {why}")]
     Held {
         /// The shard.
         shard: ShardId,
@@ -36,13 +36,13 @@ pub enum WriteError {
         why: String,
     },
     /// It may have been done, or may still be. Repeating it is safe.
-    #[error("shard {0} did not answer in time; it may have been done, and repeating it is safe")]
+    #[error("shard {0} did not respond in time; the write may have been applied, and it is safe to retry")]
     Unknown(ShardId),
     /// The shards are not placed yet.
     #[error("the shards are not placed yet")]
     NotPlaced,
     /// The reply cannot be read.
-    #[error("the reply of shard {0} cannot be read")]
+    #[error("failed to decode the response of shard {0}")]
     BadReply(ShardId),
 }
 
@@ -174,7 +174,7 @@ impl ClusterClient {
             Some(Outcome::Reply(reply)) => Attempt::Done(reply),
             Some(Outcome::NotLeader(leader)) => Attempt::NotLeader(leader),
             Some(Outcome::Unknown(why)) => {
-                tracing::debug!(node, shard = shard.0, why, "write: outcome unknown");
+                tracing::debug!(node, shard = shard.0, why, "write outcome unknown");
                 Attempt::Unknown
             }
             None => Attempt::Unknown,

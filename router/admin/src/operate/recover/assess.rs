@@ -13,15 +13,15 @@ use super::super::snapshot::{ClusterSnapshot, Shard};
 
 /// What is said before anything is given up.
 const WARNINGS: [&str; 5] = [
-    "what was acknowledged, and only the nodes that are gone had, is lost: opt-outs and ends of exemptions that nobody \
-     knows of any more, so that their numbers may be CLEAR, and removals that are undone; for these shards neither \"no false clear\" nor \"nothing acknowledged is lost\" holds",
-    "how much that is, nobody can tell any more: it is what was written after the end of the log that is left",
-    "import the opt-outs again from the dialers' own records, or from the last backup: one that is there already is \
-     recognised, and does no harm",
-    "the nodes that are gone never come back under their ids: see that they are off before this is done, for a router that \
-     is cut off together with a majority of them would still believe them",
-    "lists that the replica lacks make its numbers UNKNOWN until they are imported again; checks of the shards are UNKNOWN \
-     until they have gone on",
+    "acknowledged writes that only the lost nodes had are lost: opt-outs and exemption revocations disappear, so \
+     their numbers may be CLEAR, and removals are undone; the guarantees \"no false CLEAR\" and \"nothing \
+     acknowledged is lost\" do not apply to these shards",
+    "the amount of lost data cannot be determined: it is everything written after the end of the surviving log",
+    "re-import opt-outs from your dialers' records or from the last backup; duplicates are recognized and harmless",
+    "the lost nodes can never rejoin with their IDs: shut them down before you recover, because a router that is \
+     partitioned with a majority of them would still trust their stale data",
+    "if the surviving replica lacks a list, its numbers are UNKNOWN until you import that list again; checks on \
+     these shards are UNKNOWN until the recovery finishes",
 ];
 
 /// How the shards without a majority stand.
@@ -77,8 +77,8 @@ impl Assessment {
     pub fn open(&self) -> Option<String> {
         (!self.undecided.is_empty()).then(|| {
             format!(
-                "it is not decided yet whether {} can go on, and nodes that would be given up have replicas of that: nothing \
-                 is given up before",
+                "it is not yet known whether {} can be recovered, and nodes that would be abandoned have replicas \
+                 of the same shards: recovery is blocked until that is resolved",
                 names(&self.undecided, &BTreeSet::new())
             )
         })
@@ -100,8 +100,8 @@ impl Assessment {
             warnings.extend(WARNINGS.map(str::to_owned));
             warnings.extend((!self.buried.is_empty()).then(|| {
                 format!(
-                    "{} cannot go on, and what the nodes that are gone had of that is given up too: should they come back, it \
-                     does not",
+                    "{} cannot be recovered, and the replicas on the lost nodes are abandoned too: that data \
+                     stays lost even if the nodes come back",
                     names(&self.buried, &BTreeSet::new())
                 )
             }));
@@ -122,14 +122,14 @@ impl Assessment {
 fn refused(shard: ShardId, undecided: Option<NodeId>) -> v1::UnrecoverableShard {
     let (why, advice) = match undecided {
         Some(node) => (
-            format!("node {node} answers and does not run its replica, so the replica is not known to be lost"),
-            "wait if the node has just started or the shard is being recovered; else see its log, and if its data is gone, \
-             stop it: then it counts as gone",
+            format!("node {node} is reachable but is not running its replica, so the replica may still exist"),
+            "wait if the node has just started or the shard is being recovered; otherwise check its log, and if \
+             its data is gone, stop it so that it counts as lost",
         ),
         None => (
-            "no replica of it is left".to_owned(),
-            "nothing in this cluster can bring it back: restore the last backup into a new cluster (dnc backup restore), \
-             and import the opt-outs since then",
+            "no replica survives".to_owned(),
+            "this cluster cannot recover the shard: restore the last backup into a new cluster (dnc backup \
+             restore), and re-import the opt-outs received since then",
         ),
     };
     v1::UnrecoverableShard { shard: shard.0, why, advice: advice.to_owned() }
@@ -243,7 +243,7 @@ mod tests {
         assert_eq!(found.shards(), [ShardId(0)].into());
         assert!(found.open().is_some_and(|why| why.contains("shard-1")));
         assert_eq!((told.confirm.as_str(), told.refused[0].shard), ("", 1));
-        assert!(told.warnings.iter().any(|said| said.contains("not decided yet")));
+        assert!(told.warnings.iter().any(|said| said.contains("not yet known")));
     }
 
     #[test]
@@ -252,7 +252,11 @@ mod tests {
         assert!(found.open().is_none());
         assert_eq!(found.lost, [1, 2].into(), "node 5 may come back with what it has");
         assert_eq!(told.confirm, "shard-0,node-1,node-2");
-        assert!(told.warnings.iter().any(|said| said.starts_with("shard-1 cannot go on")), "{:?}", told.warnings);
+        assert!(
+            told.warnings.iter().any(|said| said.starts_with("shard-1 cannot be recovered")),
+            "{:?}",
+            told.warnings
+        );
         assert_eq!(told.gone[0].other_replicas, 0, "it is made anew nowhere");
     }
 

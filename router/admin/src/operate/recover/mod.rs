@@ -47,9 +47,11 @@ impl Operators {
         let id = request(&asked.request_id)?;
         let why = asked.why.trim().to_owned();
         if why.is_empty() || why.chars().count() > MAX_REASON {
-            return Err(
-                Invalid::new("why", format!("a reason of 1 to {MAX_REASON} characters: it is kept for ever")).into()
-            );
+            return Err(Invalid::new(
+                "why",
+                format!("must be a reason of 1 to {MAX_REASON} characters; it is stored permanently"),
+            )
+            .into());
         }
         let confirmed = Confirmed {
             shards: asked.shards.iter().copied().map(ShardId).collect(),
@@ -67,7 +69,7 @@ impl Operators {
             found = self.ready().await?.confirm(&confirmed)?;
         }
         let Assessment { from, lost, .. } = found;
-        warn!(recovery = %id, shards = from.len(), ?lost, "shards are recovered without a majority");
+        warn!(recovery = %id, shards = from.len(), ?lost, "recovering shards without a quorum");
         let change = Change::Recover { id, why, lost, shards: from, now_ms: now_ms() };
         let (_, known) = decide::propose(&self.cluster, &change, decide::deadline()).await?;
         of(&known).ok_or(Error::Change(decide::ChangeError::Unexpected))
@@ -83,8 +85,8 @@ impl NodeReports {
         if found.from.is_empty() {
             let first = found.refused.first();
             let first = first.map(|shard| format!("shard {}: {}; {}", shard.shard, shard.why, shard.advice));
-            let whole = "every shard has a majority of replicas that answer, so nothing is to be recovered; a node whose \
-                         data is lost is replaced: dnc cluster replace";
+            let whole = "every shard has a quorum, so there is nothing to recover; to replace a node that lost its \
+                data, use dnc cluster replace";
             return Err(Error::Unfit(first.unwrap_or_else(|| whole.to_owned())));
         }
         if let Some(open) = found.open() {
@@ -97,7 +99,8 @@ impl NodeReports {
             () => return Ok(found),
         };
         let why = format!(
-            "what is given up has to be confirmed by name, and that is {}; look at what is lost first: dnc cluster recover",
+            "must name exactly the shards to recover and the nodes to abandon, which are {}; preview the data \
+             loss first: dnc cluster recover",
             names(&shards, &found.lost)
         );
         Err(Invalid::new(inexact, why).into())
@@ -158,7 +161,7 @@ mod tests {
         assert_eq!((told.shards[0].survivor, states), (1, vec!["survivor", "gone", "gone"]));
         assert_eq!((told.shards[0].replicas[0].term, told.shards[0].replicas[0].index), (1, 100));
         assert_eq!(told.gone.iter().map(|node| node.node).collect::<Vec<_>>(), [2, 3]);
-        assert!(told.warnings.iter().any(|said| said.contains("import the opt-outs again")));
+        assert!(told.warnings.iter().any(|said| said.contains("re-import opt-outs")));
         assert_eq!(fake.known().catalog, before);
     }
 
