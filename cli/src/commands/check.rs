@@ -26,22 +26,23 @@ const CHECKED_BY: &str = "dnc";
 /// Arguments of `dnc check`.
 #[derive(clap::Args)]
 pub struct Check {
-    /// Numbers: +12015550100, or ten digits of North America; `-` reads them from stdin, one a line.
+    /// Phone numbers: E.164 (+12015550100), or 10 digits for North America. `-` reads them from standard input, one per
+    /// line.
     #[arg(value_name = "NUMBER", required = true)]
     numbers: Vec<String>,
-    /// Names the call in logs and traces.
+    /// Your ID for the call, for logs and traces.
     #[arg(long, value_name = "ID", default_value = "")]
     call_id: String,
-    /// Who asks, for logs and traces.
-    #[arg(long, value_name = "WHO", default_value = CHECKED_BY)]
+    /// Person or system that makes the check, for logs and traces.
+    #[arg(long, value_name = "NAME", default_value = CHECKED_BY)]
     checked_by: String,
-    /// For which brand the call is: suppressions of another brand do not hold then.
+    /// Brand that the call is for. Opt-outs limited to another brand do not apply.
     #[arg(long, value_name = "NAME", default_value = "")]
     brand: String,
-    /// Of which campaign the call is: suppressions of another campaign do not hold then.
+    /// Campaign that the call belongs to. Opt-outs limited to another campaign do not apply.
     #[arg(long, value_name = "NAME", default_value = "")]
     campaign: String,
-    /// Exit code 0 if every number has one of these verdicts, for tests of a cluster.
+    /// Exit with code 0 if every number has one of these verdicts. Use it to test a cluster.
     #[arg(long, value_enum, value_name = "VERDICT", value_delimiter = ',', default_value = "clear")]
     expect: Vec<Expected>,
     #[command(flatten)]

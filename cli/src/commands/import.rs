@@ -19,60 +19,61 @@ const BAD_LINES_SHOWN: usize = 20;
 /// Arguments of `dnc import`.
 #[derive(clap::Args)]
 pub struct Import {
-    /// List files: the FTC's flat text or change list, XML, a number a line, tables (CSV, .xlsx), vCards; plain or in a
-    /// zip.
+    /// List files, plain or zipped: National DNC Registry downloads (flat text, XML or change lists), one number per
+    /// line, CSV, Excel (.xlsx) or vCard.
     #[arg(value_name = "FILE", required = true)]
     files: Vec<PathBuf>,
-    /// Registry to load into.
+    /// Registry to import into.
     #[arg(long, value_name = "NAME", default_value = "federal")]
     registry: String,
-    /// The list's own date. Of a file that names one too, the older of the two counts.
+    /// Date of the list. If a file's name also has a date, the older date is used.
     #[arg(long, value_name = "YYYY-MM-DD", default_value = "")]
     list_date: String,
-    /// What the files cover, where they do not say so themselves: area codes, countries and states (201, +44, CA, TX).
+    /// Area codes, countries or states that the files cover (201, +44, CA, TX), for files that do not declare their
+    /// coverage.
     #[arg(long, value_name = "AREAS", value_delimiter = ',', conflicts_with = "everywhere")]
     covers: Vec<String>,
-    /// The files are all there is: all of the registry's country or state. Not with files that say which areas they cover.
+    /// The files cover the registry's whole country or state. Not allowed with files that declare their area codes.
     #[arg(long)]
     everywhere: bool,
-    /// Bad lines to put up with; they are reported.
+    /// Number of invalid lines to allow. They are skipped and reported.
     #[arg(long, value_name = "N", default_value_t = 0)]
     max_bad_lines: u32,
-    /// Write the lines that did not load into this file, with the reason in its last column: to be mended and sent again.
+    /// Write the invalid lines to this file, with the reason in the last column, so that you can fix and import them.
     #[arg(long, value_name = "FILE")]
     rejects: Option<PathBuf>,
-    /// Read the files and show what would change; change nothing.
+    /// Read the files and show what would change, without changing anything.
     #[arg(long)]
     dry_run: bool,
-    /// Activate it whatever speaks against it: an older list, a gap between change lists, too many numbers that go or come,
-    /// an area without a number.
+    /// Activate the list even if it fails a safety check: older than the active list, missing change files, too many
+    /// additions or removals, or an empty area code.
     #[arg(long, conflicts_with = "dry_run")]
     force: bool,
-    /// Add the numbers to what is there, and take none off. For partner, litigation and wireless lists only. A litigation registry
-    /// keeps them when its list is replaced.
+    /// Add the numbers to the current list instead of replacing it. Only for partner, litigation and wireless lists. A
+    /// litigation registry keeps these additions when its list is replaced.
     #[arg(long)]
     add: bool,
-    /// Take the numbers off a litigation list to which they were added with --add.
+    /// Remove numbers that were added to a litigation list with --add.
     #[arg(long, conflicts_with_all = ["add", "list_date"])]
     remove: bool,
     /// Confirm that the publisher's list is unchanged. Without this, a federal or state file with the same bytes as an earlier one
     /// keeps the earlier date.
     #[arg(long)]
     confirm_unchanged: bool,
-    /// Read the files as ftc_flat, digits, xml, csv, vcard, change or mapped, instead of as the registry's settings say.
+    /// File format: ftc_flat, digits, xml, csv, vcard, change or mapped. Overrides the registry's setting.
     #[arg(long, value_name = "FORMAT", default_value = "")]
     format: String,
-    /// Read the files by the layout in this file, which is JSON.
+    /// JSON file that describes the layout of the list files.
     #[arg(long, value_name = "FILE")]
     mapping: Option<PathBuf>,
-    /// The column that holds the number, by its name or, without a header, its number; or several with commas between them.
-    /// All rows are taken then.
+    /// Phone number column: its name, or its position if there is no header. Separate several with commas. Every row is
+    /// then imported, regardless of flag columns.
     #[arg(long, value_name = "NAME", default_value = "")]
     csv_column: String,
-    /// The country of numbers that come without one, such as 65.
+    /// Calling code for numbers that have none, such as 65.
     #[arg(long, value_name = "CODE", default_value_t = 0, hide_default_value = true)]
     default_country: u32,
-    /// Digits of a national number of that country, where they are not known.
+    /// Number of digits in a national number of that country. Needed only if dnc does not know it.
     #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
     national_digits: u32,
     #[command(flatten)]

@@ -15,13 +15,13 @@ pub const PAGE: u32 = 1_000;
 /// How much of what is found is shown.
 #[derive(clap::Args)]
 pub struct Pages {
-    /// Entries to show, 1 to 1000.
+    /// Number of results to show, 1 to 1000.
     #[arg(long, value_name = "N", default_value_t = 100, conflicts_with = "all")]
     limit: u32,
-    /// Go on from here: the cursor that the page before ended with.
+    /// Continue from the cursor that the previous page printed.
     #[arg(long, value_name = "CURSOR", default_value = "")]
     cursor: String,
-    /// Show all of them.
+    /// Show all results.
     #[arg(long)]
     all: bool,
 }

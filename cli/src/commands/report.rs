@@ -22,20 +22,20 @@ const DAYS: i64 = 30;
 /// Arguments of `dnc report`.
 #[derive(clap::Args)]
 pub struct Report {
-    /// The first day (UTC), YYYY-MM-DD; 29 days before the last one if not given.
+    /// First day (UTC), as YYYY-MM-DD (default: 29 days before the end date).
     #[arg(long, value_name = "DATE")]
     start_date: Option<Date>,
-    /// The last day (UTC), YYYY-MM-DD; today if not given.
+    /// Last day (UTC), as YYYY-MM-DD (default: today).
     #[arg(long, value_name = "DATE")]
     end_date: Option<Date>,
-    /// All tenants together. Only the default tenant may ask so.
+    /// Combine all tenants. Only the tenant `default` can do this.
     #[arg(long)]
     all_tenants: bool,
-    /// Write it as one HTML page that prints well.
+    /// Also write the report to this file as a printable HTML page.
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
-    /// How long the records of the audit log may be read, seconds.
-    #[arg(long, value_name = "SECONDS", default_value_t = 600)]
+    /// Time limit for reading the audit log, in seconds.
+    #[arg(long, visible_alias = "audit-timeout", value_name = "SECONDS", default_value_t = 600)]
     audit_time_s: u32,
     #[command(flatten)]
     caller: Caller,
@@ -44,7 +44,7 @@ pub struct Report {
 /// Arguments of `dnc stats`.
 #[derive(clap::Args)]
 pub struct StatsArgs {
-    /// All tenants together. Only the default tenant may ask so.
+    /// Combine all tenants. Only the tenant `default` can do this.
     #[arg(long)]
     all_tenants: bool,
     #[command(flatten)]

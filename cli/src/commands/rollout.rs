@@ -18,19 +18,20 @@ pub struct RolloutArgs {
 
 #[derive(clap::Subcommand)]
 enum Command {
-    /// Show the stage of each registry, and how many calls it would have stopped.
+    /// Show each registry's rollout stage, and how many calls it would have blocked.
     Status {
-        /// Days that are counted, today (UTC) included.
+        /// Number of days to count, including today (UTC).
         #[arg(long, default_value_t = 7, value_parser = clap::value_parser!(u32).range(1..))]
         days: u32,
         #[command(flatten)]
         caller: Caller,
     },
-    /// Set the stage of a registry. Below 100 the gate lets calls pass whose numbers it lists.
+    /// Set a registry's rollout stage. Below 100, the gate allows calls to numbers that the registry lists.
     Set {
-        /// The registry.
+        /// Registry name.
         registry: String,
-        /// shadow; 1, 10, 50 or 100, the percent of its numbers that are stopped; or enforce.
+        /// `shadow` (block nothing), 1, 10, 50 or 100 (the percentage of the registry's numbers to block), or
+        /// `enforce`.
         stage: String,
         #[command(flatten)]
         caller: Caller,

@@ -23,24 +23,24 @@ const PAUSE: Duration = Duration::from_millis(500);
 /// Arguments of `dnc sync`.
 #[derive(clap::Args)]
 pub struct SyncArgs {
-    /// The registry's name or number; `federal` may also be a type, see --type.
+    /// Registry name or ID. To sync all registries of a type, use --type instead.
     registry: Option<String>,
-    /// Sync all registries of this type that have a source, instead of one.
+    /// Sync all registries of this type that have a source URL.
     #[arg(long = "type", value_name = "TYPE", conflicts_with = "registry")]
     kind: Option<String>,
-    /// Of that type only those of this state or country.
+    /// With --type: sync only the registries of this state or country.
     #[arg(long, value_name = "CODE", requires = "kind")]
     jurisdiction: Option<String>,
     // What they give is set for the registry, for this sync and later ones.
     #[command(flatten)]
     files: FileFlags,
-    /// Wait until it has ended, and show how far it is.
+    /// Wait for the sync to finish, and show its progress.
     #[arg(long)]
     wait: bool,
-    /// The longest to wait, seconds.
-    #[arg(long, value_name = "S", default_value_t = 4 * 3_600)]
+    /// Maximum time to wait, in seconds.
+    #[arg(long, visible_alias = "timeout", value_name = "SECONDS", default_value_t = 4 * 3_600)]
     limit: u64,
-    /// Start nothing; show what runs, when the next sync is due, and what came of the last ones.
+    /// Show the running sync, the next scheduled one and recent results, without starting a sync.
     #[arg(long, conflicts_with_all = ["kind", "wait"])]
     history: bool,
     #[command(flatten)]

@@ -23,28 +23,28 @@ const BAD_LINES_SHOWN: usize = 20;
 /// What can be done with versions.
 #[derive(Subcommand)]
 pub enum Act {
-    /// Show all versions of a registry: what they hold, and which one answers checks.
+    /// List a registry's versions, with their sizes and which one is active.
     Versions {
-        /// Name of the registry.
+        /// Registry name.
         name: String,
         #[command(flatten)]
         caller: Caller,
     },
-    /// Make a version the one that answers checks: one that was held back, or one of before.
+    /// Activate a version that a safety check held, or an earlier version.
     Activate {
-        /// Name of the registry.
+        /// Registry name.
         name: String,
-        /// The version.
+        /// Version number.
         version: u64,
-        /// Activate it whatever speaks against it.
+        /// Activate the version even if it fails a safety check.
         #[arg(long)]
         force: bool,
         #[command(flatten)]
         caller: Caller,
     },
-    /// Go back to the version that the active one was made from.
+    /// Roll back to the version that the active one replaced.
     Rollback {
-        /// Name of the registry.
+        /// Registry name.
         name: String,
         #[command(flatten)]
         caller: Caller,

@@ -28,33 +28,35 @@ const SHOWN: usize = 20;
 
 #[derive(clap::Args)]
 pub struct Import {
-    /// The file: a table (CSV, .xlsx) with the columns phone_number and purchase_date, inquiry_date or consent_date.
+    /// Input table (CSV, .xlsx) with the columns phone_number and purchase_date, inquiry_date or consent_date.
     file: PathBuf,
-    /// What says it, by the same name each time: the shop, the system.
+    /// System that the file comes from, such as a store or CRM. Use the same name for each import.
     #[arg(long, value_name = "NAME")]
     source: String,
-    /// Who enters them.
-    #[arg(long, value_name = "WHO")]
+    /// Person or system that records the exemptions.
+    #[arg(long, value_name = "NAME")]
     granted_by: String,
-    /// What a column `since` is the day of.
-    #[arg(long, value_enum)]
+    /// Basis for the dates in the `since` column, for rows without a `ground` value.
+    #[arg(long, visible_alias = "basis", value_name = "BASIS", value_enum)]
     ground: Option<Ground>,
-    /// Pass over a column that says nothing about who may be called; may be repeated.
+    /// Ignore a column that has no bearing on who may be called. Repeatable.
     #[arg(long, value_name = "NAME")]
     ignore_column: Vec<String>,
-    /// End the exemptions of the same source that the file does not name.
+    /// Withdraw this source's exemptions that are missing from the file, or have an earlier date in it.
     #[arg(long)]
     replace: bool,
-    /// Replace them though the file lacks a tenth of them or names twice as many, or only other sources have any.
+    /// Replace even if the file would withdraw 10% or more of the source's exemptions, if it has at least twice as many
+    /// as the source, or if only other sources have exemptions.
     #[arg(long, requires = "replace")]
     force: bool,
-    /// With --replace: only end the exemptions that the file withdraws, and grant none. Works although the file has bad lines or changes much.
+    /// With --replace: apply only the withdrawals, and grant nothing. Works even if the file has invalid lines or makes
+    /// a large change.
     #[arg(long, requires = "replace")]
     withdrawals_only: bool,
     /// Also grant exemptions that an earlier file withdrew. Without this, restoring one needs a later date.
     #[arg(long, conflicts_with = "withdrawals_only")]
     restore_withdrawn: bool,
-    /// Read the file and say what would be done; nothing is changed.
+    /// Read the file and show what would change, without changing anything.
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]

@@ -19,12 +19,12 @@ use crate::output;
 
 #[derive(clap::Args)]
 pub struct Search {
-    /// Exemptions of numbers that begin so: +4420, 1201, 201555.
+    /// Only numbers that start with these digits: +4420, 1201, 201555.
     #[arg(long, value_name = "DIGITS", default_value = "")]
     prefix: String,
     #[command(flatten)]
     of: Of,
-    /// Those that have ended, with how, instead of those that stand.
+    /// Show ended exemptions, with the reason, instead of active ones.
     #[arg(long)]
     ended: bool,
     #[command(flatten)]
@@ -35,7 +35,7 @@ pub struct Search {
 
 #[derive(clap::Args)]
 pub struct Export {
-    /// Where to, as CSV; standard output if it is left out. A file appears under its name once it is whole.
+    /// Output CSV file (default: standard output). It gets this name only when the export is complete.
     file: Option<PathBuf>,
     #[command(flatten)]
     encryption: Encryption,
@@ -48,11 +48,11 @@ pub struct Export {
 /// Which exemptions.
 #[derive(clap::Args)]
 struct Of {
-    /// Only those that come from this source.
+    /// Only exemptions from this source.
     #[arg(long, value_name = "NAME", default_value = "")]
     source: String,
-    /// Only those that rest on this.
-    #[arg(long, value_enum)]
+    /// Only exemptions with this basis.
+    #[arg(long, visible_alias = "basis", value_name = "BASIS", value_enum)]
     ground: Option<Ground>,
 }
 

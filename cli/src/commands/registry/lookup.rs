@@ -14,9 +14,9 @@ const DIFFER: u8 = 1;
 /// Arguments of `dnc registry lookup`.
 #[derive(clap::Args)]
 pub struct Lookup {
-    /// The registry's name, or its number.
+    /// Registry name or ID.
     registry: String,
-    /// The number.
+    /// Phone number.
     number: String,
     #[command(flatten)]
     caller: Caller,

@@ -25,30 +25,30 @@ pub struct RegistryArgs {
 
 #[derive(Subcommand)]
 enum Act {
-    /// Show all registries: what they hold, what they cover, when their lists are too old.
+    /// List all registries with their size, coverage and days until they are stale.
     List {
         #[command(flatten)]
         caller: Caller,
     },
-    /// Show one registry: its settings, its versions, its last sync.
+    /// Show a registry's settings, versions and last sync.
     Show(Named),
-    /// Create a registry. Repeating it with the same values changes nothing.
+    /// Create a registry. Running it again with the same values changes nothing.
     Create(Box<Create>),
-    /// Change settings: those that are given, or all of them.
+    /// Change a registry's settings.
     Update(Box<Update>),
-    /// Give a registry up. Refused while a tenant requires it, or while it holds suppressions.
+    /// Retire a registry. Fails while a tenant requires it, or while it contains opt-outs.
     Retire(Named),
     #[command(flatten)]
     Versions(super::versions::Act),
-    /// Ask for one number where a registry's list comes from, and here: to check the list against its origin.
+    /// Look up a number at the registry's provider, and compare the result with the imported list.
     ///
-    /// Exit code 0: they agree, or there is nothing to compare. 1: they differ. 2: it could not be asked.
+    /// Exit code 0: the results match, or there is nothing to compare. 1: they differ. 2: the lookup failed.
     Lookup(lookup::Lookup),
 }
 
 #[derive(clap::Args)]
 struct Named {
-    /// Its name, or its number.
+    /// Registry name or ID.
     registry: String,
     #[command(flatten)]
     caller: Caller,
@@ -56,12 +56,13 @@ struct Named {
 
 #[derive(clap::Args)]
 struct Create {
-    /// Its name: small letters, digits, '-', '_', '.'.
+    /// Registry name: lowercase letters, digits, '-', '_' and '.'.
     name: String,
-    /// federal, state, internal, litigation, wireless or partner.
+    /// Registry type: federal (such as the National DNC Registry), state, internal (opt-outs), litigation, wireless or
+    /// partner.
     #[arg(long = "type", value_name = "TYPE")]
     kind: String,
-    /// The tenant that it belongs to; shared by those who hold it unless given.
+    /// Tenant that owns the registry. By default, it is shared by all tenants that subscribe to it.
     #[arg(long, value_name = "TENANT", default_value = "")]
     owner: String,
     #[command(flatten)]
@@ -72,16 +73,16 @@ struct Create {
 
 #[derive(clap::Args)]
 struct Update {
-    /// Its name, or its number.
+    /// Registry name or ID.
     registry: String,
-    /// The edition that this is made from; refused if somebody has changed it since.
-    #[arg(long, value_name = "N", default_value_t = 0)]
+    /// Fail if the registry has changed since this edition (resource version). By default, no edition is checked.
+    #[arg(long, visible_alias = "resource-version", value_name = "N", default_value_t = 0)]
     edition: u64,
-    /// What is not given takes its default, except for the provider's key.
+    /// Reset every setting that you omit to its default, except the provider's API key.
     #[arg(long)]
     replace: bool,
-    /// Encrypt the provider's key anew, with the newest secret key of the routers.
-    #[arg(long)]
+    /// Re-encrypt the provider's API key with the routers' newest secret key.
+    #[arg(long, visible_alias = "reencrypt-key")]
     renew_key: bool,
     #[command(flatten)]
     settings: SettingFlags,

@@ -13,12 +13,12 @@ const MAX_FILE: u64 = 16 << 10;
 /// What a registry's files say by their names, and what they cover.
 #[derive(clap::Args, Clone, Default)]
 pub struct FileFlags {
-    /// How its files are called, if their names tell the date or the area code of a list: tx_{date}.zip,
-    /// mo_{area}_{date:%m%d%Y}.txt, where * stands for anything. Empty for names like the national registry's.
+    /// File name pattern, for names that contain the list's date or area code: tx_{date}.zip,
+    /// mo_{area}_{date:%m%d%Y}.txt. * matches anything. Empty for names like those of the National DNC Registry.
     #[arg(long, value_name = "PATTERN")]
     file_names: Option<String>,
-    /// What its files cover, where they do not say it: 214,512 or TX or all, which is all of its country or state. Empty to say it
-    /// at each import.
+    /// Coverage of files that do not declare it: area codes (214,512), a state (TX), or `all` for the registry's whole
+    /// country or state. If empty, specify it with each import.
     #[arg(long, value_name = "AREAS")]
     covers: Option<String>,
 }
@@ -26,79 +26,81 @@ pub struct FileFlags {
 /// Settings of a registry; those that are not given stay as they are, or take their defaults.
 #[derive(clap::Args, Default)]
 pub struct SettingFlags {
-    /// The country or state that its lists speak for: US, CA, TX. US for a new registry.
+    /// Country or state that the registry's lists cover: US, CA, TX (default for a new registry: US).
     #[arg(long, value_name = "CODE")]
     jurisdiction: Option<String>,
-    /// Whether it is consulted.
+    /// Whether checks use this registry.
     #[arg(long, value_name = "true|false", num_args = 1)]
     enabled: Option<bool>,
-    /// Days that its lists may be old at the time of a call: 1 to 366; by default 31, or as long as its state's list is current.
+    /// Maximum age of a list at the time of a call, 1 to 366 days (default: 31, or the state's default).
     #[arg(long, value_name = "N")]
     max_age_days: Option<u32>,
-    /// Complete versions that are kept, the active one included: 1 to 20, by default 3.
+    /// Number of complete versions to keep, including the active one: 1 to 20 (default: 3).
     #[arg(long, value_name = "N")]
     keep_versions: Option<u32>,
-    /// Most numbers that a load may take off a list or an area without being forced, by default 20.
-    #[arg(long, value_name = "PERCENT|none", value_parser = percent)]
+    /// Largest percentage of a list or area code that an import may remove without being forced (default: 20).
+    #[arg(long, visible_alias = "max-shrink", value_name = "PERCENT|none", value_parser = percent)]
     guard_shrink: Option<Percent>,
-    /// Most that a load may grow an area without being forced, by default 100.
-    #[arg(long, value_name = "PERCENT|none", value_parser = percent)]
+    /// Largest percentage by which an import may grow a list or area code without being forced (default: 100).
+    #[arg(long, visible_alias = "max-growth", value_name = "PERCENT|none", value_parser = percent)]
     guard_growth: Option<Percent>,
-    /// Months that a purchase lifts its listings; by default 18, or what is known of its state.
+    /// Months for which a purchase exempts a number as an established business relationship, or EBR (default: 18, or
+    /// the jurisdiction's default).
     #[arg(long, value_name = "N")]
     purchase_months: Option<u32>,
-    /// Months that an inquiry lifts its listings; by default 3, or what is known of its state.
+    /// Months for which an inquiry exempts a number as an EBR (default: 3, or the jurisdiction's default).
     #[arg(long, value_name = "N")]
     inquiry_months: Option<u32>,
-    /// Format of its files; empty to detect it.
+    /// File format. Empty to detect it automatically.
     #[arg(long, value_name = "FORMAT")]
     format: Option<String>,
-    /// File that says as JSON which columns hold what; empty for none.
+    /// JSON file that describes the columns of the list files. Empty for none.
     #[arg(long, value_name = "FILE")]
     mapping: Option<PathBuf>,
-    /// The CSV column that holds the number; empty for the usual names.
+    /// CSV column that contains the phone number. Empty to detect it by its name.
     #[arg(long, value_name = "NAME")]
     csv_column: Option<String>,
-    /// Country of numbers that come without one, by default 1.
+    /// Calling code for numbers that have none (default: 1).
     #[arg(long, value_name = "CODE")]
     default_country: Option<u32>,
-    /// Digits of a national number of that country; 0 where they are known.
+    /// Number of digits in a national number of that country. 0 uses the length that dnc knows.
     #[arg(long, value_name = "N")]
     national_digits: Option<u32>,
     #[command(flatten)]
     files: FileFlags,
-    /// Where its lists are fetched from (file, http, https, s3, sftp); empty for nowhere.
+    /// Source URL to sync lists from (file, http, https, s3 or sftp). Empty for none.
     #[arg(long, value_name = "URL")]
     url: Option<String>,
-    /// Where one number can be looked up, with {number} in it; empty for nowhere.
+    /// Provider's URL for looking up one number, with {number} as a placeholder. Empty for none.
     #[arg(long, value_name = "URL")]
     lookup_url: Option<String>,
-    /// File that holds the provider's key, or - for standard input.
+    /// File that contains the provider's API key, or - for standard input.
     #[arg(long, value_name = "FILE", conflicts_with = "remove_api_key")]
     api_key_file: Option<PathBuf>,
-    /// Take the provider's key away.
+    /// Delete the provider's API key.
     #[arg(long)]
     remove_api_key: bool,
-    /// When its lists are fetched, as five fields of cron.
+    /// Sync schedule, as a five-field cron expression.
     #[arg(long, value_name = "CRON|none")]
     schedule: Option<String>,
-    /// The time zone of the schedule, by default America/New_York.
+    /// Time zone of the schedule (default: America/New_York).
     #[arg(long, value_name = "ZONE", requires = "schedule")]
     time_zone: Option<String>,
-    /// Most requests a second to where it comes from, by default 10.
+    /// Maximum requests per second to the provider (default: 10).
     #[arg(long, value_name = "N")]
     rate_limit: Option<u32>,
-    /// Add lists that are fetched to what is there, instead of replacing it. For partner, litigation and wireless lists only.
+    /// Whether a sync adds to the current list instead of replacing it. Only for partner, litigation and wireless
+    /// lists.
     #[arg(long, value_name = "true|false", num_args = 1)]
     sync_adds: Option<bool>,
-    /// Areas in which it need not cover what it once covered, or what lies in its country or state: 202, +44, tx or all. Numbers there
-    /// can be CLEAR without it. Ends by itself where a list covers them again.
+    /// Waive the registry's required coverage for these areas: 202, +44, tx or all. Numbers there can then be CLEAR
+    /// without this registry. A waiver ends automatically when a list covers the area again.
     #[arg(long, value_name = "AREAS", value_delimiter = ',', requires = "because")]
     waive: Vec<String>,
-    /// Why that is waived.
-    #[arg(long, value_name = "REASON", requires = "waive")]
+    /// Reason for the waiver.
+    #[arg(long, visible_alias = "reason", value_name = "REASON", requires = "waive")]
     because: Option<String>,
-    /// Areas in which nothing is waived any more, or all.
+    /// Remove the waivers for these areas, or `all`.
     #[arg(long, value_name = "AREAS", value_delimiter = ',')]
     unwaive: Vec<String>,
 }

@@ -17,14 +17,15 @@ use super::tally::BulkOperation;
 
 #[derive(clap::Args)]
 pub struct BulkAdd {
-    /// The file: a number a line, a table (CSV, .xlsx) or vCards. In a table the columns reason, source, added_by,
-    /// consumer_name, notes, expires_at, scope and origin say it for their line, instead of the flags.
+    /// Input file: one number per line, a table (CSV, .xlsx) with a header that names a phone number column, or vCard.
+    /// In a table, the columns reason, source, added_by, consumer_name, notes, expires_at, scope and origin override
+    /// the flags for their row.
     file: PathBuf,
-    /// Why.
+    /// Reason for the opt-outs.
     #[arg(long)]
     reason: String,
-    /// Who enters them.
-    #[arg(long, value_name = "WHO")]
+    /// Person or system that records the opt-outs.
+    #[arg(long, value_name = "NAME")]
     added_by: String,
     #[command(flatten)]
     says: EntryFlags,
@@ -34,18 +35,18 @@ pub struct BulkAdd {
 
 #[derive(clap::Args)]
 pub struct BulkRemove {
-    /// The file.
+    /// File of phone numbers.
     file: PathBuf,
-    /// Why.
+    /// Reason for the removal.
     #[arg(long)]
     reason: String,
-    /// Who removes them.
-    #[arg(long, value_name = "WHO", default_value = "")]
+    /// Person or system that removes the opt-outs.
+    #[arg(long, value_name = "NAME", default_value = "")]
     removed_by: String,
-    /// Which registry.
+    /// Registry that contains the opt-outs.
     #[arg(long, value_name = "NAME", default_value = "internal")]
     registry: String,
-    /// Of which scope, where a number has several: `tenant`, `brand NAME`, `campaign NAME`, or `all`.
+    /// Scope to remove, if a number has opt-outs in several: `tenant`, `brand NAME`, `campaign NAME` or `all`.
     #[arg(long, value_name = "SCOPE", default_value = "")]
     scope: String,
     #[command(flatten)]

@@ -16,14 +16,14 @@ use crate::output;
 
 #[derive(clap::Args)]
 pub struct Export {
-    /// Where to; standard output if it is left out. A file appears under its name once it is whole.
+    /// Output file (default: standard output). It gets this name only when the export is complete.
     file: Option<PathBuf>,
     #[command(flatten)]
     encryption: Encryption,
-    /// The form; by default that of the file's name, else CSV.
+    /// File format (default: from the file extension, or else CSV).
     #[arg(long, value_enum)]
     format: Option<Format>,
-    /// Only entries of this registry.
+    /// Only opt-outs in this registry.
     #[arg(long, value_name = "NAME", default_value = "")]
     registry: String,
     #[command(flatten)]
@@ -32,12 +32,12 @@ pub struct Export {
 
 #[derive(clap::Args)]
 pub struct Import {
-    /// The file.
+    /// File written by `dnc suppress export`.
     file: PathBuf,
-    /// The form; by default that of the file's name.
+    /// File format (default: from the file extension).
     #[arg(long, value_enum)]
     format: Option<Format>,
-    /// A registry that takes all entries; by default each goes into the one that it names.
+    /// Import all opt-outs into this registry. By default, each goes into the registry named in the file.
     #[arg(long, value_name = "NAME", default_value = "")]
     registry: String,
     #[command(flatten)]
@@ -47,9 +47,9 @@ pub struct Import {
 /// The form of a file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
 enum Format {
-    /// Comma-separated values, the first line names the columns.
+    /// Comma-separated values with a header row.
     Csv,
-    /// One JSON object a line.
+    /// One JSON object per line.
     Jsonl,
 }
 

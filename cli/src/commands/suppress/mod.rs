@@ -27,34 +27,34 @@ pub struct SuppressArgs {
 
 #[derive(Subcommand)]
 enum Act {
-    /// List a number: once this is answered, no check says CLEAR against it.
+    /// Add a number to the internal DNC list. The opt-out applies to every check as soon as the command succeeds.
     Add(entry::Add),
-    /// Remove a number's entries, those that stand now; what they were stays findable with `search --removed`.
+    /// Remove a number's active opt-outs. `search --removed` still finds them.
     Remove(entry::Remove),
-    /// Note that somebody made sure that a number's entries still hold.
+    /// Record that a number's opt-outs were confirmed as still valid.
     Verify(entry::Verify),
-    /// List the numbers in a file: one a line, a table whose header names a column of phone numbers, or vCards.
+    /// Add the numbers in a file to the internal DNC list.
     ///
-    /// The same file with the same options is the same request. So a load that was broken off goes on when the command
-    /// is run again: what is in counts as such and is not added twice, and numbers that were removed since stay
-    /// removed. To list those again, add a file of them alone (--rejects writes one).
+    /// To resume an interrupted upload, run the same command again with the same file and options. No number is added
+    /// twice, and numbers that were removed in the meantime stay removed. To add those again, upload them in a separate
+    /// file (--rejects writes one).
     BulkAdd(bulk::BulkAdd),
-    /// Remove the entries of the numbers in a file, which may be all that `bulk-add` reads.
+    /// Remove the opt-outs of the numbers in a file. Accepts the same formats as `bulk-add`.
     BulkRemove(bulk::BulkRemove),
-    /// Find entries.
+    /// Search opt-outs.
     Search(search::Search),
-    /// Write all entries that stand to a file, in the order of their numbers.
+    /// Export all active opt-outs, ordered by phone number.
     Export(carry::Export),
-    /// Take in a file that was exported: entries keep their ids, times and all else.
+    /// Import a file written by `export`. Opt-outs keep their IDs, timestamps and all other fields.
     Import(carry::Import),
 }
 
 /// Whose wish a suppression is.
 #[derive(Clone, Copy, ValueEnum)]
 enum Origin {
-    /// The person's own.
+    /// The consumer asked not to be called. Permanently ends all exemptions for the number.
     Consumer,
-    /// The company's.
+    /// Your company decided not to call. Ends no exemptions.
     Company,
 }
 

@@ -33,14 +33,14 @@ const LAST: Duration = Duration::from_secs(2);
 
 #[derive(clap::Args)]
 pub struct Bulk {
-    /// Go on with the lines that are right where others are malformed.
+    /// Skip invalid lines instead of rejecting the whole file.
     #[arg(long)]
     pub partial: bool,
-    /// Write the lines that did not get through into this file, with the reason in its last column: to be mended and
-    /// sent again.
+    /// Write the failed lines to this file, with the reason in the last column, so that you can fix and resend them.
     #[arg(long, value_name = "FILE")]
     rejects: Option<PathBuf>,
-    /// Repeats a bulk of the same file, as the one before said when it began: nothing is done twice.
+    /// Resume an earlier run on the same file, using the request ID that it printed at the start. Nothing is applied
+    /// twice.
     #[arg(long, value_name = "UUID")]
     request_id: Option<Uuid>,
     #[command(flatten)]

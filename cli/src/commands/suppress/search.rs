@@ -12,31 +12,31 @@ use crate::output;
 
 #[derive(clap::Args)]
 pub struct Search {
-    /// Entries of this number.
+    /// Only opt-outs for this phone number.
     #[arg(long, value_name = "NUMBER", default_value = "")]
     number: String,
-    /// Entries of numbers that begin so: +4420, 1201, 201555.
+    /// Only numbers that start with these digits: +4420, 1201, 201555.
     #[arg(long, value_name = "DIGITS", default_value = "")]
     prefix: String,
-    /// Entries with this very reason.
+    /// Only opt-outs with exactly this reason.
     #[arg(long, value_name = "TEXT", default_value = "")]
     reason: String,
-    /// Entries that this person entered.
-    #[arg(long, value_name = "WHO", default_value = "")]
+    /// Only opt-outs recorded by this person or system.
+    #[arg(long, value_name = "NAME", default_value = "")]
     added_by: String,
-    /// Entries added (with --removed: removed) at this time or later, such as 2026-11-01T00:00:00Z.
+    /// Only opt-outs added (with --removed: removed) at or after this time, such as 2026-11-01T00:00:00Z.
     #[arg(long, value_name = "TIME", default_value = "")]
     from: String,
-    /// At this time or earlier.
+    /// Only opt-outs added (with --removed: removed) at or before this time.
     #[arg(long, value_name = "TIME", default_value = "")]
     until: String,
-    /// Entries last verified before this time.
+    /// Only opt-outs last verified before this time.
     #[arg(long, value_name = "TIME", default_value = "")]
     not_verified_since: String,
-    /// Entries that were removed or have ended.
+    /// Show removed and expired opt-outs instead of active ones.
     #[arg(long)]
     removed: bool,
-    /// Only entries of this registry.
+    /// Only opt-outs in this registry.
     #[arg(long, value_name = "NAME", default_value = "")]
     registry: String,
     #[command(flatten)]

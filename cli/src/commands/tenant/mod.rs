@@ -27,34 +27,37 @@ pub struct TenantArgs {
 
 #[derive(Subcommand)]
 enum Act {
-    /// Show all tenants.
+    /// List all tenants.
     List {
         #[command(flatten)]
         caller: Caller,
     },
-    /// Show one tenant.
+    /// Show a tenant's subscriptions and required registries.
     Show {
-        /// Its name.
+        /// Tenant name.
         name: String,
         #[command(flatten)]
         caller: Caller,
     },
     /// Show all settings of a tenant. The tenant's own keys may do this too.
     Settings {
-        /// Its name.
+        /// Tenant name.
         name: String,
         #[command(flatten)]
         caller: Caller,
     },
-    /// Create a tenant. Unless told, it holds nothing and requires a federal registry.
+    /// Create a tenant. By default, it has no subscriptions and requires a federal registry.
     Create(Create),
-    /// Change a tenant's settings. Registries are added to those that are there; after `nothing`, they are all.
+    /// Change a tenant's settings.
+    ///
+    /// Subscriptions and required registries are added to the existing ones. To replace them, pass `nothing` first:
+    /// `--subscribe nothing --subscribe federal=TX`.
     Update(Box<Update>),
 }
 
 #[derive(clap::Args)]
 struct Create {
-    /// Its name: small letters, digits, '-', '_', '.'.
+    /// Tenant name: lowercase letters, digits, '-', '_' and '.'.
     name: String,
     #[command(flatten)]
     terms: TermFlags,
@@ -64,15 +67,15 @@ struct Create {
 
 #[derive(clap::Args)]
 struct Update {
-    /// Its name.
+    /// Tenant name.
     name: String,
-    /// The edition that this is made from; refused if somebody has changed it since.
-    #[arg(long, value_name = "N", default_value_t = 0)]
+    /// Fail if the tenant has changed since this edition (resource version). By default, no edition is checked.
+    #[arg(long, visible_alias = "resource-version", value_name = "N", default_value_t = 0)]
     edition: u64,
     #[command(flatten)]
     terms: TermFlags,
-    /// A registry that it is not answered from any more. Repeatable.
-    #[arg(long, value_name = "REGISTRY")]
+    /// Unsubscribe from a shared registry. Repeatable.
+    #[arg(long, visible_alias = "unsubscribe", value_name = "REGISTRY")]
     drops: Vec<String>,
     #[command(flatten)]
     settings: SettingFlags,
@@ -82,11 +85,12 @@ struct Update {
 
 #[derive(clap::Args, Default)]
 struct TermFlags {
-    /// A shared registry that it is answered from: federal=all, federal=201,202, federal=TX; or everything, or nothing. Repeatable.
-    #[arg(long, value_name = "REGISTRY=AREAS")]
+    /// Subscribe to a shared registry: federal=all, federal=201,202 or federal=TX. Also accepts `everything` and
+    /// `nothing`. Repeatable.
+    #[arg(long, visible_alias = "subscribe", value_name = "REGISTRY=AREAS")]
     holds: Vec<String>,
-    /// A registry that must cover a number in these areas before it is CLEAR: federal=US, dncl=CA, tx=214,512; or nothing.
-    /// Repeatable.
+    /// Require a registry to cover a number in these areas before it can be CLEAR: federal=US, dncl=CA or tx=214,512.
+    /// Also accepts `nothing`. Repeatable.
     #[arg(long, value_name = "REGISTRY=AREAS")]
     requires: Vec<String>,
     /// Whether a federal registry must cover every number.

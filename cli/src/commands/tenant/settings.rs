@@ -11,7 +11,7 @@ use crate::output;
 
 #[derive(clap::Args)]
 pub struct SettingFlags {
-    /// A shared state or litigation registry that the tenant does without. Until it subscribes or declines, numbers on that list are
+    /// Decline a shared state or litigation registry. Until the tenant subscribes or declines, numbers on that list are
     /// UNKNOWN. Repeatable.
     #[arg(long, value_name = "REGISTRY")]
     declines: Vec<String>,
@@ -33,7 +33,7 @@ pub struct SettingFlags {
     /// Whether a consumer's opt-out from one campaign applies to all campaigns.
     #[arg(long, value_name = "true|false", num_args = 1)]
     opt_outs_across_campaigns: Option<bool>,
-    /// The exemptions of this source apply only while it was imported within this many days; 0 removes the limit. Repeatable.
+    /// Apply a source's exemptions only if it was imported in the last DAYS days. 0 removes the limit. Repeatable.
     #[arg(long, value_name = "SOURCE=DAYS", value_parser = source_age)]
     exemption_max_age: Vec<(String, u32)>,
     /// Suspend the tenant: its checks are rejected, and its keys can only record opt-outs, revocations and calls.
