@@ -11,9 +11,9 @@ pub fn bytes(total: u64) -> ProgressBar {
 pub fn numbers(total: Option<u64>) -> ProgressBar {
     match total {
         Some(total) => {
-            styled(ProgressBar::new(total), "[{bar:30}] {human_pos}/{human_len} are in  {per_sec}  {eta} left")
+            styled(ProgressBar::new(total), "[{bar:30}] {human_pos}/{human_len} done  {per_sec}  {eta} left")
         }
-        None => styled(ProgressBar::no_length(), "{human_pos} are in  {per_sec}"),
+        None => styled(ProgressBar::no_length(), "{human_pos} done  {per_sec}"),
     }
 }
 

@@ -79,17 +79,17 @@ pub async fn run(asked: Check) -> Result<ExitCode> {
     }
     if !stdin.is_empty() {
         if std::io::stdin().is_terminal() {
-            output::note("reading numbers from the terminal, one a line; Ctrl-D ends them");
+            output::note("enter one number per line, then press Ctrl-D");
         }
         let (sender, mut parts) = tokio::sync::mpsc::channel(1);
         let reading = tokio::task::spawn_blocking(move || {
-            let mut input = BufReader::new(dnc_files::utf8(std::io::stdin()).context("read stdin")?);
+            let mut input = BufReader::new(dnc_files::utf8(std::io::stdin()).context("cannot read stdin")?);
             let mut any = false;
             loop {
                 let (some, end) = read_some(&mut input)?;
                 any |= !some.is_empty();
                 // Who asks about nothing must not read the exit code as a yes.
-                ensure!(any || !end, "stdin holds no numbers");
+                ensure!(any || !end, "no phone numbers on stdin");
                 if sender.blocking_send(some).is_err() || end {
                     return Ok(());
                 }
@@ -119,7 +119,7 @@ async fn check(client: &Client, asked: &Check, numbers: &[String]) -> Result<Vec
             Ok(answer) => Ok(vec![answer]),
             Err(error) => match error.status() {
                 Some(status) if status.code() == Code::InvalidArgument => Ok(vec![refused(number, status.message())]),
-                _ => Err(explain(error)).context("check the number"),
+                _ => Err(explain(error)).context("failed to check the number"),
             },
         };
     }
@@ -132,10 +132,11 @@ async fn check(client: &Client, asked: &Check, numbers: &[String]) -> Result<Vec
         campaign: asked.campaign.clone(),
         shared_evidence: true,
     };
-    let answer = client.bulk_check(request).await.map_err(explain).context("check the numbers")?.spelled_out();
+    let answer =
+        client.bulk_check(request).await.map_err(explain).context("failed to check the numbers")?.spelled_out();
     ensure!(
         answer.results.len() == numbers.len(),
-        "the router answered {} of {} numbers",
+        "the router returned {} results for {} numbers",
         answer.results.len(),
         numbers.len()
     );
@@ -161,10 +162,10 @@ fn read_some(mut input: &mut dyn BufRead) -> Result<(Vec<String>, bool)> {
     let mut line = Vec::new();
     while numbers.len() < BULK_MAX {
         line.clear();
-        if (&mut input).take(LINE_MAX as u64).read_until(b'\n', &mut line).context("read stdin")? == 0 {
+        if (&mut input).take(LINE_MAX as u64).read_until(b'\n', &mut line).context("cannot read stdin")? == 0 {
             return Ok((numbers, true));
         }
-        ensure!(line.len() < LINE_MAX || line.ends_with(b"\n"), "a line of stdin is longer than {LINE_MAX} bytes");
+        ensure!(line.len() < LINE_MAX || line.ends_with(b"\n"), "a line on stdin is longer than {LINE_MAX} bytes");
         let text = String::from_utf8_lossy(&line);
         let text = text.trim();
         if !text.is_empty() {
@@ -248,7 +249,7 @@ fn missing(answers: &[CheckResponse]) -> Vec<String> {
     }
     let sentence = |(missing, number, more): &(&MissingList, &str, usize)| {
         let more = if *more == 0 { String::new() } else { format!(" and {more} more") };
-        format!("{number}{more}: {}. To do: {}", missing.message, missing.remedy)
+        format!("{number}{more}: {}. To fix: {}", missing.message, missing.remedy)
     };
     told.iter().map(sentence).collect()
 }
@@ -266,7 +267,7 @@ fn evidence(answer: &CheckResponse, evidence: &Evidence) -> Option<String> {
         (true, true) => registry.clone(),
     };
     if let Some(exemption) = answer.exemption.as_ref().filter(|_| evidence.lifted) {
-        shown.push_str(&format!(" lists it, lifted by {} exemption {}", exemption.ground, exemption.id));
+        shown.push_str(&format!(" lists it, overridden by {} exemption {}", exemption.ground, exemption.id));
     }
     Some(shown)
 }
@@ -291,7 +292,7 @@ mod tests {
             ..CheckResponse::default()
         };
         let answers = [answer("1", &["no list"]), answer("2", &[]), answer("3", &["old list", "no list"])];
-        assert_eq!(missing(&answers), ["1 and 1 more: no list. To do: load it", "3: old list. To do: load it"]);
+        assert_eq!(missing(&answers), ["1 and 1 more: no list. To fix: load it", "3: old list. To fix: load it"]);
     }
 
     #[test]

@@ -115,7 +115,7 @@ pub async fn run(asked: Import) -> Result<ExitCode> {
             Err(why) => rejects_of_refused(&client, why, header, &asked.files, path).await,
         }
     }
-    let result = result.inspect_err(versions::note_failure).map_err(explain).context("import")?;
+    let result = result.inspect_err(versions::note_failure).map_err(explain).context("import failed")?;
     match asked.caller.output {
         Output::Json | Output::Jsonl => output::json(&result)?,
         Output::Text => text(&result)?,
@@ -134,7 +134,7 @@ async fn rejects_of_refused(client: &Client, why: &Error, header: ImportHeader, 
         Err(why) => Err(explain(why)),
     };
     if let Err(why) = written {
-        output::note(format_args!("no rejected lines were written: {why:#}"));
+        output::note(format_args!("failed to write the rejects file: {why:#}"));
     }
 }
 
@@ -142,27 +142,27 @@ fn write_rejects(path: &Path, result: &ImportResult) -> Result<()> {
     if !result.rejects.is_empty() {
         rejects::create(path)?
             .write_all(result.rejects.as_bytes())
-            .with_context(|| format!("write {}", path.display()))?;
+            .with_context(|| format!("cannot write {}", path.display()))?;
         let cut = match result.rejects_left_out {
             0 => String::new(),
-            more => format!("; {} more had no room in it, or other columns", output::thousands(more)),
+            more => format!("; {} more were omitted (size limit or different columns)", output::thousands(more)),
         };
-        output::note(format_args!("the lines that did not load are in {}{cut}", path.display()));
+        output::note(format_args!("wrote the rejected lines to {}{cut}", path.display()));
     } else if result.rejects_left_out > 0 {
-        output::note("the lines that did not load are too long to be given back: see them by their numbers");
+        output::note("the rejected lines are too long for the rejects file; find them by their line numbers");
     }
     Ok(())
 }
 
 fn read_mapping(path: &Path) -> Result<String> {
-    std::fs::read_to_string(path).with_context(|| format!("read {}", path.display()))
+    std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))
 }
 
 /// Sum of the files' sizes; an error for what is no file, before anything is sent.
 fn total_bytes(files: &[PathBuf]) -> Result<u64> {
     let mut total = 0;
     for path in files {
-        let metadata = std::fs::metadata(path).with_context(|| format!("read {}", path.display()))?;
+        let metadata = std::fs::metadata(path).with_context(|| format!("cannot read {}", path.display()))?;
         ensure!(metadata.is_file(), "{} is not a file", path.display());
         total += metadata.len();
     }
@@ -175,18 +175,15 @@ fn text(result: &ImportResult) -> Result<()> {
         output::line(format_args!("bad line: {}:{}: {}", bad.file, bad.line, bad.error))?;
     }
     if result.failed > BAD_LINES_SHOWN as u64 {
-        output::line(format_args!("bad lines: {} in all", shown(result.failed)))?;
+        output::line(format_args!("bad lines: {} total", shown(result.failed)))?;
     }
     if result.kept_additions > 0 {
-        output::line(format_args!(
-            "{} numbers that were added with --add are kept across loads",
-            shown(result.kept_additions)
-        ))?;
+        output::line(format_args!("kept {} numbers that were added with --add", shown(result.kept_additions)))?;
     }
     for file in &result.files {
         let covers = if file.covers.is_empty() { "everything".to_owned() } else { file.covers.join(", ") };
         output::line(format_args!(
-            "{}: {}, list of {}, covers {covers}, {} numbers",
+            "{}: {}, dated {}, covers {covers}, {} numbers",
             file.name,
             file.format,
             file.list_date,
@@ -203,7 +200,7 @@ fn text(result: &ImportResult) -> Result<()> {
         return foreseen(result);
     }
     output::line(format_args!(
-        "{} version {} answers checks from revision {}: {} numbers, {} added, {} dropped, {} unchanged, in {:.1} s{}",
+        "{} version {} is active as of revision {}: {} numbers, {} added, {} removed, {} unchanged, in {:.1} s{}",
         result.registry,
         result.version,
         result.revision,
@@ -220,7 +217,7 @@ fn text(result: &ImportResult) -> Result<()> {
 /// What a load would do.
 fn foreseen(result: &ImportResult) -> Result<()> {
     for preview in &result.previews {
-        output::line(format_args!("{} begins with:", preview.name))?;
+        output::line(format_args!("preview of {}:", preview.name))?;
         if !preview.header.is_empty() {
             output::line(format_args!("  {}", preview.header))?;
         }
@@ -231,10 +228,9 @@ fn foreseen(result: &ImportResult) -> Result<()> {
     versions::table_of_areas(&result.areas)?;
     let what = if result.kind == "changes" { "changes" } else { "numbers" };
     for objection in &result.objections {
-        output::line(format_args!("speaks against it: {}: {}", objection.message, objection.remedy))?;
+        output::line(format_args!("failed safety check: {}: {}", objection.message, objection.remedy))?;
     }
-    let held =
-        if result.objections.is_empty() { "" } else { "; it would be held back: --force activates it all the same" };
+    let held = if result.objections.is_empty() { "" } else { "; this version would be held unless you pass --force" };
     output::line(format_args!(
         "dry run: {} {what} read for {}, nothing was changed{held}",
         output::thousands(result.processed),

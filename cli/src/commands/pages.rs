@@ -40,7 +40,7 @@ impl Pages {
         let mut cursor = self.cursor;
         loop {
             let limit = if self.all { PAGE } else { self.limit };
-            let (found, next) = ask(limit, cursor).await.map_err(explain).context("search")?;
+            let (found, next) = ask(limit, cursor).await.map_err(explain).context("search failed")?;
             match how {
                 Output::Json | Output::Jsonl => {
                     let page = json!({ what: found, "cursor": Some(&next).filter(|next| !next.is_empty()) });
@@ -53,7 +53,7 @@ impl Pages {
             }
             if !self.all {
                 if how != Output::Json {
-                    output::note(format_args!("there are more; go on with --cursor {next}"));
+                    output::note(format_args!("more results are available; continue with --cursor {next}"));
                 }
                 return Ok(());
             }

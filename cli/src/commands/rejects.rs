@@ -15,14 +15,14 @@ pub fn check(path: &Path, read: &[PathBuf]) -> Result<()> {
     }
     let Ok(there) = path.canonicalize() else { return Ok(()) };
     let is_read = read.iter().any(|file| file.canonicalize().is_ok_and(|file| file == there));
-    ensure!(!is_read, "{} is read: write the rejected lines into another file", path.display());
+    ensure!(!is_read, "{} is an input file; choose another file for --rejects", path.display());
     Ok(())
 }
 
 /// The file, empty.
 pub fn create(path: &Path) -> Result<File> {
     output::open(path, OpenOptions::new().write(true).create(true).truncate(true).mode(0o600))
-        .with_context(|| format!("write {}", path.display()))
+        .with_context(|| format!("cannot write {}", path.display()))
 }
 
 #[cfg(test)]

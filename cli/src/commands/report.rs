@@ -56,7 +56,9 @@ pub async fn report(asked: Report) -> Result<ExitCode> {
     let last = asked.end_date.unwrap_or_else(|| Timestamp::now().to_zoned(TimeZone::UTC).date());
     let first = match asked.start_date {
         Some(first) => first,
-        None => last.checked_sub(Span::new().days(DAYS - 1)).context("a first day before the last one")?,
+        None => {
+            last.checked_sub(Span::new().days(DAYS - 1)).context("--end-date is too early; pass --start-date too")?
+        }
     };
     let request = ComplianceRequest {
         start_date: first.to_string(),
@@ -64,7 +66,11 @@ pub async fn report(asked: Report) -> Result<ExitCode> {
         all_tenants: asked.all_tenants,
         audit_time_s: asked.audit_time_s,
     };
-    let report = super::client(&asked.caller)?.compliance(request).await.map_err(explain).context("make the report")?;
+    let report = super::client(&asked.caller)?
+        .compliance(request)
+        .await
+        .map_err(explain)
+        .context("failed to create the report")?;
     if let Some(file) = &asked.html {
         let mut page = Whole::create(Some(file.clone()))?;
         page.write(html::page(&report).as_bytes())?;
@@ -81,7 +87,7 @@ pub async fn report(asked: Report) -> Result<ExitCode> {
 pub async fn stats(asked: StatsArgs) -> Result<ExitCode> {
     let request = StatsRequest { all_tenants: asked.all_tenants };
     let stats =
-        super::client(&asked.caller)?.stats(request).await.map_err(explain).context("ask for the statistics")?;
+        super::client(&asked.caller)?.stats(request).await.map_err(explain).context("failed to read the statistics")?;
     match asked.caller.output {
         Output::Json | Output::Jsonl => output::json(&stats)?,
         Output::Text => show_stats(&stats)?,
@@ -106,13 +112,13 @@ fn show_report(report: &ComplianceReport) -> Result<()> {
     rows.extend(report.listed_by_reason.iter().map(|(reason, count)| row(&format!("reason {reason}"), *count, None)));
     rows.extend(report.unknown_by_cause.iter().map(|(cause, count)| row(&format!("unknown {cause}"), *count, None)));
     rows.extend([
-        row("lifted by an exemption", report.exempted, None),
-        row("not a phone number", report.invalid_numbers, None),
+        row("exempted (EBR or consent)", report.exempted, None),
+        row("invalid phone numbers", report.invalid_numbers, None),
         row("requests", report.requests, None),
-        vec!["mean time of a request".into(), milliseconds(report.avg_check_time_ms), String::new()],
-        row("suppressions added", suppressions.added, None),
-        row("suppressions removed", suppressions.removed, None),
-        vec!["suppressions live".into(), thousands(suppressions.live), String::new()],
+        vec!["average request time".into(), milliseconds(report.avg_check_time_ms), String::new()],
+        row("opt-outs added", suppressions.added, None),
+        row("opt-outs removed", suppressions.removed, None),
+        vec!["active opt-outs".into(), thousands(suppressions.live), String::new()],
     ]);
     output::table(&["WHAT", "COUNT", "SHARE"], &rows)?;
     if !report.list_ages.is_empty() {
@@ -146,14 +152,14 @@ fn show_stats(stats: &Stats) -> Result<()> {
     let suppressions = stats.suppressions.unwrap_or_default();
     let filter = stats.filter.unwrap_or_default();
     let mut rows = vec![row("numbers on active lists", stats.total_numbers, None)];
-    rows.extend(stats.numbers_by_type.iter().map(|(kind, count)| row(&format!("of type {kind}"), *count, None)));
+    rows.extend(stats.numbers_by_type.iter().map(|(kind, count)| row(&format!("on {kind} lists"), *count, None)));
     rows.extend([
-        vec!["suppressions live".into(), thousands(suppressions.live), String::new()],
+        vec!["active opt-outs".into(), thousands(suppressions.live), String::new()],
         row("checked today", stats.checks_today, None),
         row("listed today", stats.listed_today, stats.hit_rate),
-        vec!["mean time of a request today".into(), milliseconds(stats.avg_check_time_ms), String::new()],
-        row("let through by the filters", filter.hits, filter.hit_rate),
-        row("of these without a record", filter.false_hits, filter.false_positive_rate),
+        vec!["average request time today".into(), milliseconds(stats.avg_check_time_ms), String::new()],
+        row("Bloom filter hits", filter.hits, filter.hit_rate),
+        row("Bloom filter false positives", filter.false_hits, filter.false_positive_rate),
     ]);
     output::table(&["WHAT", "COUNT", "SHARE"], &rows)?;
     output::line("")?;
@@ -212,7 +218,7 @@ fn list_row(list: &ListStats) -> Vec<String> {
 }
 
 fn percent(share: f64) -> String {
-    format!("{:.2} %", share * 100.0)
+    format!("{:.2}%", share * 100.0)
 }
 
 fn milliseconds(mean: Option<f64>) -> String {
@@ -241,7 +247,7 @@ mod tests {
 
     #[test]
     fn shares_and_times_are_shown_only_where_there_are_any() {
-        assert_eq!(row("x", 1_500, Some(0.125)), ["x", "1,500", "12.50 %"]);
+        assert_eq!(row("x", 1_500, Some(0.125)), ["x", "1,500", "12.50%"]);
         assert_eq!(row("x", 0, None), ["x", "0", ""]);
         assert_eq!((milliseconds(None), milliseconds(Some(1.234))), ("-".into(), "1.23 ms".into()));
     }

@@ -42,7 +42,8 @@ enum Command {
 pub async fn run(asked: RolloutArgs) -> Result<ExitCode> {
     match asked.command {
         Command::Status { days, caller } => {
-            let rollout = client(&caller)?.rollout(days).await.map_err(explain).context("ask for the rollout")?;
+            let rollout =
+                client(&caller)?.rollout(days).await.map_err(explain).context("failed to read the rollout")?;
             match caller.output {
                 Output::Text => show(&rollout),
                 how => output::list(how, &rollout, &rollout.registries),
@@ -50,11 +51,11 @@ pub async fn run(asked: RolloutArgs) -> Result<ExitCode> {
         }
         Command::Set { registry, stage, caller } => {
             let set = client(&caller)?.set_rollout(SetRolloutRequest { registry, stage }).await;
-            let set = set.map_err(explain).context("set the stage")?;
+            let set = set.map_err(explain).context("failed to set the stage")?;
             let what = match set.stage.as_str() {
-                "enforce" | "100" => "stops all calls".into(),
-                "shadow" => "stops NO call".into(),
-                percent => format!("stops only {percent} % of the calls"),
+                "enforce" | "100" => "blocks all calls".into(),
+                "shadow" => "blocks NO calls".into(),
+                percent => format!("blocks only {percent}% of calls"),
             };
             match caller.output {
                 Output::Json | Output::Jsonl => output::json(&set),
@@ -71,7 +72,7 @@ fn show(rollout: &Rollout) -> Result<()> {
     let [clear, stopped, let_pass] = [rollout.clear, rollout.stopped, rollout.let_pass].map(thousands);
     let Rollout { tenant, since, .. } = rollout;
     output::line(format_args!(
-        "tenant {tenant}, calls since {since}: {clear} clear, {stopped} stopped, {let_pass} let pass\n"
+        "tenant {tenant}, calls since {since}: {clear} clear, {stopped} blocked, {let_pass} allowed by a rollout\n"
     ))?;
     let row = |one: &RegistryRollout| vec![one.registry.clone(), one.stage.clone(), thousands(one.let_pass)];
     output::table(
@@ -79,7 +80,7 @@ fn show(rollout: &Rollout) -> Result<()> {
         &rollout.registries.iter().map(row).collect::<Vec<_>>(),
     )?;
     if rollout.let_pass > 0 {
-        output::note("their numbers are the records call_let_pass of: dnc audit search --kind changes");
+        output::note("for the allowed calls, see the call_let_pass records in `dnc audit search --kind changes`");
     }
     Ok(())
 }

@@ -92,15 +92,15 @@ async fn add(asked: Add) -> Result<()> {
         global: asked.global,
         request_id: asked.request_id,
     };
-    let rule = client.add_rule(request).await.map_err(explain).context("add the rule")?;
+    let rule = client.add_rule(request).await.map_err(explain).context("failed to add the rule")?;
     match asked.caller.output {
         Output::Json | Output::Jsonl => output::json(&rule),
         Output::Text => {
             output::line(format_args!("rule {} is in force for {}", rule.id, holds_for(&rule)))?;
             match rule.examples.as_slice() {
                 [] => Ok(()),
-                [only] => output::line(format_args!("it lists {only} and no other number")),
-                some => output::line(format_args!("it lists numbers such as {}", some.join(" and "))),
+                [only] => output::line(format_args!("it blocks only {only}")),
+                some => output::line(format_args!("it blocks numbers such as {}", some.join(" and "))),
             }
         }
     }
@@ -108,7 +108,8 @@ async fn add(asked: Add) -> Result<()> {
 
 async fn list(kind: Option<Kind>, caller: &Caller) -> Result<()> {
     let client = super::client(caller)?;
-    let answer = client.list_rules(kind.map_or("", Kind::word)).await.map_err(explain).context("list the rules")?;
+    let answer =
+        client.list_rules(kind.map_or("", Kind::word)).await.map_err(explain).context("failed to list the rules")?;
     match caller.output {
         Output::Json | Output::Jsonl => output::list(caller.output, &answer, &answer.rules),
         Output::Text => {
@@ -130,11 +131,11 @@ async fn list(kind: Option<Kind>, caller: &Caller) -> Result<()> {
 
 async fn remove(id: &str, caller: &Caller) -> Result<()> {
     let client = super::client(caller)?;
-    let removed = client.remove_rule(id).await.map_err(explain).context("remove the rule")?;
+    let removed = client.remove_rule(id).await.map_err(explain).context("failed to remove the rule")?;
     let rule = removed.rule.unwrap_or_default();
     match caller.output {
         Output::Json | Output::Jsonl => output::json(&rule),
-        Output::Text => output::line(format_args!("rule {} ({} {}) is removed", rule.id, rule.r#type, rule.pattern)),
+        Output::Text => output::line(format_args!("rule {} ({} {}) removed", rule.id, rule.r#type, rule.pattern)),
     }
 }
 

@@ -51,19 +51,19 @@ pub struct SyncArgs {
 pub async fn run(asked: SyncArgs) -> Result<ExitCode> {
     let client = super::client(&asked.caller)?;
     if asked.history {
-        let registry = asked.registry.context("name the registry whose syncs are to be shown")?;
-        let answer = client.list_syncs(&registry, 0).await.map_err(explain).context("show the syncs")?;
+        let registry = asked.registry.context("--history needs a registry name")?;
+        let answer = client.list_syncs(&registry, 0).await.map_err(explain).context("failed to list the syncs")?;
         match asked.caller.output {
             Output::Json | Output::Jsonl => output::list(asked.caller.output, &answer, &answer.syncs)?,
             Output::Text => history(&answer)?,
         }
         return Ok(ExitCode::SUCCESS);
     }
-    ensure!(asked.registry.is_some() || asked.kind.is_some(), "name a registry, or a type of registries with --type");
+    ensure!(asked.registry.is_some() || asked.kind.is_some(), "specify a registry, or a registry type with --type");
     if let Some(settings) = asked.files.change() {
-        let registry = asked.registry.clone().context("--file-names and --covers are set for one registry: name it")?;
+        let registry = asked.registry.clone().context("--file-names and --covers need a registry name, not --type")?;
         let request = UpdateRegistryRequest { registry, settings: Some(settings), ..UpdateRegistryRequest::default() };
-        client.update_registry(request).await.map_err(explain).context("set what the files say")?;
+        client.update_registry(request).await.map_err(explain).context("failed to update the registry")?;
     }
     let request = StartSyncRequest {
         registry: asked.registry.unwrap_or_default(),
@@ -71,7 +71,7 @@ pub async fn run(asked: SyncArgs) -> Result<ExitCode> {
         jurisdiction: asked.jurisdiction.unwrap_or_default(),
         wait_ms: 0,
     };
-    let mut answer = client.start_sync(request).await.map_err(explain).context("start the sync")?;
+    let mut answer = client.start_sync(request).await.map_err(explain).context("failed to start the sync")?;
     let deadline = Instant::now() + Duration::from_secs(asked.limit);
     if asked.wait {
         for started in answer.started.iter_mut().filter(|started| !started.sync_id.is_empty()) {
@@ -94,7 +94,7 @@ async fn wait(client: &Client, started: &StartedSync, deadline: Instant) -> Resu
     // Draws nothing unless stderr is a terminal.
     let bar = ProgressBar::new(0);
     let style = ProgressStyle::with_template("{prefix} {msg:10} [{bar:30}] {human_pos}/{human_len}  {eta} left");
-    bar.set_style(style.context("the progress bar")?.progress_chars("=> "));
+    bar.set_style(style.context("invalid progress bar template")?.progress_chars("=> "));
     bar.set_prefix(started.registry.clone());
     let mut phase = String::new();
     loop {
@@ -114,7 +114,11 @@ async fn wait(client: &Client, started: &StartedSync, deadline: Instant) -> Resu
                 bar.set_position(running.done);
             }
         }
-        ensure!(Instant::now() < deadline, "the sync of {} has not ended; it goes on", started.registry);
+        ensure!(
+            Instant::now() < deadline,
+            "timed out waiting for the sync of {}; it was not canceled",
+            started.registry
+        );
         tokio::time::sleep(PAUSE).await;
     }
 }
@@ -123,9 +127,7 @@ fn tell(started: &StartedSync) -> Result<()> {
     let name = &started.registry;
     match &started.ended {
         None if started.sync_id.is_empty() => output::line(format_args!("{name}: not started: {}", started.error)),
-        None => {
-            output::line(format_args!("{name}: sync {} runs; `dnc sync {name} --history` shows it", started.sync_id))
-        }
+        None => output::line(format_args!("{name}: sync {} started; see `dnc sync {name} --history`", started.sync_id)),
         Some(ended) => output::line(format_args!("{name}: {}", in_words(ended))),
     }
 }
@@ -143,7 +145,7 @@ fn in_words(sync: &SyncRecord) -> String {
 
 fn history(answer: &ListSyncsResponse) -> Result<()> {
     if let Some(running) = &answer.running {
-        let phase = if running.phase.is_empty() { "elsewhere" } else { &running.phase };
+        let phase = if running.phase.is_empty() { "phase unknown" } else { &running.phase };
         output::line(format_args!("running on router {} since {}: {phase}", running.router, at(&running.started_at)))?;
     }
     if answer.next_at.is_some() {

@@ -42,7 +42,7 @@ pub enum Act {
         #[command(flatten)]
         caller: Caller,
     },
-    /// Roll back to the version that the active one replaced.
+    /// Roll back to the previous version: the one that the active version is based on.
     Rollback {
         /// Registry name.
         name: String,
@@ -64,7 +64,7 @@ pub async fn run(act: Act) -> Result<ExitCode> {
         Act::Activate { name, version, force, caller } => {
             let request = ActivateVersionRequest { registry: name, version, force };
             let done = super::client(&caller)?.activate_version(request).await;
-            let done = done.inspect_err(note_failure).map_err(explain).context("activate the version")?;
+            let done = done.inspect_err(note_failure).map_err(explain).context("failed to activate the version")?;
             print(&done, caller.output)?;
         }
         Act::Rollback { name, caller } => {
@@ -75,7 +75,7 @@ pub async fn run(act: Act) -> Result<ExitCode> {
             };
             // Named, so that a repeated request does not go back twice.
             let request = RollbackRegistryRequest { registry: name, from: active.id };
-            let done = client.rollback_registry(request).await.map_err(explain).context("roll back")?;
+            let done = client.rollback_registry(request).await.map_err(explain).context("failed to roll back")?;
             print(&done, caller.output)?;
         }
     }
@@ -91,11 +91,11 @@ pub fn note_failure(why: &Error) {
         output::note(format_args!("bad line: {}:{}: {}", bad.file, bad.line, bad.error));
     }
     for objection in failure.objections.iter().take(AREAS_SHOWN) {
-        output::note(format_args!("speaks against it: {}", objection.message));
+        output::note(format_args!("failed safety check: {}", objection.message));
     }
     if failure.held_version > 0 {
         let (registry, version) = (&failure.registry, failure.held_version);
-        output::note(format_args!("if this is right: dnc registry activate {registry} {version} --force"));
+        output::note(format_args!("to activate it anyway: dnc registry activate {registry} {version} --force"));
     }
 }
 
@@ -113,7 +113,7 @@ pub fn table_of_areas(areas: &[AreaChange]) -> Result<()> {
                 output::thousands(area.after),
                 output::thousands(area.dropped),
                 percent(area.before, area.after),
-                if area.stopped { "stops this".into() } else { String::new() },
+                if area.stopped { "exceeded".into() } else { String::new() },
             ]
         })
         .collect();
@@ -125,7 +125,7 @@ pub fn table_of_areas(areas: &[AreaChange]) -> Result<()> {
 }
 
 async fn list(client: &Client, registry: String) -> Result<ListVersionsResponse> {
-    client.list_versions(ListVersionsRequest { registry }).await.map_err(explain).context("list the versions")
+    client.list_versions(ListVersionsRequest { registry }).await.map_err(explain).context("failed to list the versions")
 }
 
 fn print(done: &ActivateVersionResponse, how: Output) -> Result<()> {
@@ -133,7 +133,7 @@ fn print(done: &ActivateVersionResponse, how: Output) -> Result<()> {
         Output::Json | Output::Jsonl => output::json(done),
         Output::Text => {
             output::line(format_args!(
-                "{} version {} answers checks from revision {}: {} numbers",
+                "{} version {} is active as of revision {}: {} numbers",
                 done.registry,
                 done.version,
                 done.revision,

@@ -33,7 +33,7 @@ impl Whole {
         // One that was left behind would keep its permissions. If it cannot be removed, opening says so.
         let _ = std::fs::remove_file(&part);
         let file = File::options().write(true).create_new(true).mode(mode).open(&part);
-        let file = file.with_context(|| format!("write {}", part.display()))?;
+        let file = file.with_context(|| format!("cannot write {}", part.display()))?;
         Ok(Whole::File { out: BufWriter::new(file), part, path })
     }
 
@@ -41,7 +41,9 @@ impl Whole {
     pub fn write(&mut self, piece: &[u8]) -> Result<()> {
         match self {
             Whole::Stdout => Ok(io::stdout().lock().write_all(piece)?),
-            Whole::File { out, part, .. } => out.write_all(piece).with_context(|| format!("write {}", part.display())),
+            Whole::File { out, part, .. } => {
+                out.write_all(piece).with_context(|| format!("cannot write {}", part.display()))
+            }
         }
     }
 
@@ -58,10 +60,10 @@ impl Whole {
             io::stdout().lock().flush()?;
             return Ok(None);
         };
-        let write = || format!("write {}", part.display());
+        let write = || format!("cannot write {}", part.display());
         let out = out.into_inner().map_err(io::IntoInnerError::into_error).with_context(write)?;
         out.sync_all().with_context(write)?;
-        std::fs::rename(&part, &path).with_context(|| format!("write {}", path.display()))?;
+        std::fs::rename(&part, &path).with_context(|| format!("cannot write {}", path.display()))?;
         Ok(Some(path))
     }
 }

@@ -83,7 +83,7 @@ struct Tally {
 impl Import {
     pub async fn run(self) -> Result<ExitCode> {
         if self.source.trim().is_empty() {
-            bail!("--source needs a name");
+            bail!("--source must not be empty");
         }
         let client = client(&self.caller)?;
         let ground = self.ground.map_or_else(String::new, |ground| ground.known().as_str().into());
@@ -106,7 +106,7 @@ impl Import {
                 }
             })?;
         if over > 0 {
-            output::note(format_args!("{} rows have ended: they count as not named", output::thousands(over)));
+            output::note(format_args!("{} rows have expired and are treated as absent", output::thousands(over)));
         }
         let (mut left_out, mut doubt) = (LeftOut::default(), None);
         if self.replace {
@@ -125,7 +125,7 @@ impl Import {
             return self.tell(&rows, &left_out, doubt);
         }
         if let Some(doubt) = doubt {
-            bail!("{doubt}: nothing was changed; --force if that is right{}", left_out.warning());
+            bail!("{doubt}: nothing was changed; pass --force if this is intended{}", left_out.warning());
         }
         // First, so that at no time more is exempt than one of the two files says.
         let ended = left_out.end(&client, &self.source, &self.granted_by).await?;
@@ -167,13 +167,13 @@ impl Import {
             // Another import of the source may have run beside this one.
             match replace::left_out(&client, &self.source, rows, &Default::default()).await {
                 Ok(now) => (tally.left, tally.gone) = (now.count(), tally.exempted.saturating_sub(now.known())),
-                Err(why) => outcome = Err(why.context("whether the source has other exemptions now is not known")),
+                Err(why) => outcome = Err(why.context("cannot confirm that the source now matches the file")),
             }
         }
         tally.print(self.caller.output, rows.len() as u64, ended)?;
-        outcome.context("it ended early; run the same command again: nothing is done twice")?;
+        outcome.context("the import did not finish; run the same command again (nothing is applied twice)")?;
         if stop.is_cancelled() {
-            output::note("stopped; to go on, run the same command again: nothing is done twice");
+            output::note("stopped; to resume, run the same command again (nothing is applied twice)");
         }
         let is_whole = tally.refused + tally.open + tally.left + tally.gone == 0 && !stop.is_cancelled();
         Ok(ExitCode::from(if is_whole { 0 } else { IN_PART }))
@@ -188,8 +188,8 @@ impl Import {
             }
             Output::Text => {
                 let shown = output::thousands;
-                output::line(format_args!("{} exemptions, {} would end", shown(exemptions), shown(ending)))?;
-                doubt.map_or(Ok(()), |doubt| output::line(format_args!("it would need --force: {doubt}")))?;
+                output::line(format_args!("{} exemptions, {} would be withdrawn", shown(exemptions), shown(ending)))?;
+                doubt.map_or(Ok(()), |doubt| output::line(format_args!("this import would need --force: {doubt}")))?;
             }
         }
         Ok(ExitCode::SUCCESS)
@@ -239,23 +239,17 @@ impl Tally {
         self.shown.iter().try_for_each(|(line, why)| output::line(format_args!("line {line}: {why}")))?;
         let shown = output::thousands;
         for (count, what) in [
-            (ended, "ended, because the file omits them or has an earlier date"),
-            (
-                self.older,
-                "changed nothing: an opt-out, a revocation, a withdrawal or the exemption that stands is newer",
-            ),
-            (self.refused, "refused"),
+            (ended, "withdrawn, because the file omits them or has an earlier date"),
+            (self.older, "not applied: an opt-out, a revocation, a withdrawal or the active exemption is newer"),
+            (self.refused, "rejected"),
             (self.open, "not confirmed"),
-            (
-                self.left,
-                "stand that the file does not say: another import of this source ran beside it, run this one again",
-            ),
-            (self.gone, "ended since they came in: by an opt-out, a revocation or another import of this source"),
+            (self.left, "active but not in the file: another import of this source overlapped; run this one again"),
+            (self.gone, "ended during the import by an opt-out, a revocation or another import of this source"),
         ] {
             if count > 0 {
                 output::line(format_args!("{} {what}", shown(count)))?;
             }
         }
-        output::line(format_args!("{} of {} exemptions are in", shown(self.exempted), shown(rows)))
+        output::line(format_args!("{} of {} exemptions imported", shown(self.exempted), shown(rows)))
     }
 }

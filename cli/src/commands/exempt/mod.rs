@@ -169,11 +169,11 @@ async fn grant(asked: Grant) -> Result<()> {
         source: String::new(),
     };
     let granted = client(&asked.caller)?.grant_exemption(request).await;
-    let granted = granted.map_err(explain).context("grant the exemption")?;
+    let granted = granted.map_err(explain).context("failed to grant the exemption")?;
     match asked.caller.output {
         Output::Json | Output::Jsonl => output::json(&granted),
         Output::Text => output::line(format_args!(
-            "{} is exempt for {} of {}, exemption {}",
+            "{} is exempt based on {} dated {}, exemption {}",
             granted.phone_number, granted.ground, granted.since, granted.exemption_id
         )),
     }
@@ -188,17 +188,17 @@ async fn revoke(asked: Revoke) -> Result<()> {
         request_id: asked.request_id,
     };
     let answer = client(&asked.caller)?.revoke_exemption(request).await;
-    let answer = answer.map_err(explain).context("revoke the exemption")?;
+    let answer = answer.map_err(explain).context("failed to revoke the exemption")?;
     answer.notes.iter().for_each(output::warning);
     let (revoked, number) = (answer.revoked, answer.phone_number);
     match asked.caller.output {
         Output::Json | Output::Jsonl => output::json(&json!({ "revoked": revoked, "phone_number": number })),
         Output::Text if revoked == 0 => output::line(format_args!(
-            "{number} had no such exemption, and a file that comes later brings none for the time until now"
+            "{number} had no matching exemption; later imports cannot grant one dated on or before this revocation"
         )),
         Output::Text => {
             let exemptions = if revoked == 1 { "exemption" } else { "exemptions" };
-            output::line(format_args!("{revoked} {exemptions} of {number} ended"))
+            output::line(format_args!("{revoked} {exemptions} for {number} revoked"))
         }
     }
 }
@@ -206,7 +206,7 @@ async fn revoke(asked: Revoke) -> Result<()> {
 async fn list(asked: List) -> Result<()> {
     let request = ListExemptionsRequest { phone_number: asked.number };
     let answer = client(&asked.caller)?.list_exemptions(request).await;
-    let answer = answer.map_err(explain).context("list the exemptions")?;
+    let answer = answer.map_err(explain).context("failed to list the exemptions")?;
     let found = answer.exemptions;
     match asked.caller.output {
         Output::Json | Output::Jsonl => output::list(

@@ -56,7 +56,7 @@ pub async fn left_out(
         })?;
         Ok(ControlFlow::Continue(()))
     };
-    pages(client, question, page).await.context("read what the source has said before")?;
+    pages(client, question, page).await.context("failed to read the source's existing exemptions")?;
     Ok(left_out)
 }
 
@@ -68,10 +68,10 @@ async fn other_sources(client: &Client, source: &str) -> Result<Option<String>> 
         others.extend(found.into_iter().map(|one| one.source).filter(|other| !other.is_empty() && other != source));
         Ok(if others.is_empty() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
     };
-    pages(client, question, page).await.context("read which sources there are")?;
+    pages(client, question, page).await.context("failed to list the exemption sources")?;
     let others: Vec<_> = others.iter().take(NAMED).map(|other| format!("{other:?}")).collect();
     let doubt =
-        || format!("nothing stands of the source {source:?}, and of others, such as {}, it does", others.join(", "));
+        || format!("the source {source:?} has no active exemptions, but other sources do ({})", others.join(", "));
     Ok((!others.is_empty()).then(doubt))
 }
 
@@ -79,7 +79,7 @@ async fn other_sources(client: &Client, source: &str) -> Result<Option<String>> 
 
 impl LeftOut {
     fn note(&mut self, one: Exemption, days: &Days) -> Result<()> {
-        let unread = || "the router sent an exemption that this program cannot read";
+        let unread = || "cannot parse an exemption that the router returned";
         let known = (one.phone_number.parse().with_context(unread)?, one.ground.parse().with_context(unread)?);
         let since: Date = one.since.parse().with_context(unread)?;
         self.standing += 1;
@@ -125,13 +125,13 @@ impl LeftOut {
         let (ending, standing, named) = (self.count(), self.standing, self.named);
         if ending > 0 && ending * 10 >= standing {
             return Some(format!(
-                "the file does not name {} of the {} exemptions of this source, or for an earlier day",
+                "{} of this source's {} exemptions are missing from the file or have an earlier date in it",
                 thousands(ending),
                 thousands(standing)
             ));
         }
         (standing > 0 && named >= standing * 2).then(|| {
-            format!("the file names {} exemptions, and its source has {}", thousands(named), thousands(standing))
+            format!("the file has {} exemptions, but the source has only {}", thousands(named), thousands(standing))
         })
     }
 
@@ -151,9 +151,9 @@ impl LeftOut {
                 request_id: String::new(),
             };
             let answer = client.bulk_revoke_exemptions(request).await.map_err(explain);
-            let results = answer.context("end what the file does not name any more")?.results;
+            let results = answer.context("failed to withdraw the exemptions that are missing from the file")?.results;
             let open = results.iter().filter(|result| result.outcome() != WriteOutcome::Acknowledged).count();
-            ensure!(open == 0, "{open} exemptions may stand that the file does not name; none was added, try again");
+            ensure!(open == 0, "{open} withdrawn exemptions may still be active, and none were granted; try again");
         }
         Ok(self.count())
     }

@@ -72,7 +72,7 @@ enum Column {
 
 /// Reads a whole file, or says what is wrong with it.
 pub fn read(path: &Path, asked: &ReadOptions) -> Result<Contents> {
-    let file = File::open(path).with_context(|| format!("read {}", path.display()))?;
+    let file = File::open(path).with_context(|| format!("cannot read {}", path.display()))?;
     let name = path.file_name().map_or_else(String::new, |name| name.to_string_lossy().into_owned());
     let (mut header, mut rows, mut bad, mut named) = (None, Vec::new(), 0_u64, Vec::new());
     let mut unreadable = BTreeSet::new();
@@ -101,7 +101,7 @@ pub fn read(path: &Path, asked: &ReadOptions) -> Result<Contents> {
     let (all, conflict) = latest(rows);
     let (over, rows): (Vec<Row>, Vec<Row>) = all.into_iter().partition(|row| row.has_ended);
     let fault = (bad > 0).then(|| format!("nothing was sent: {}{more}", named.join("; "))).or(conflict);
-    let fault = fault.or_else(|| rows.is_empty().then(|| "the file names nobody".into()));
+    let fault = fault.or_else(|| rows.is_empty().then(|| "the file contains no active exemptions".into()));
     Ok(Contents { rows, ended: over.len() as u64, fault, unreadable })
 }
 
@@ -121,7 +121,7 @@ fn latest(mut rows: Vec<Row>) -> (Vec<Row>, Option<String>) {
     });
     rows.sort_by_key(|row| row.line);
     let conflict = |(one, other)| {
-        format!("nothing was sent: lines {one} and {other} say the same but for expires_at: leave one of them out")
+        format!("nothing was sent: lines {one} and {other} are duplicates with different expires_at; delete one")
     };
     (rows, doubtful.map(conflict))
 }
@@ -159,25 +159,26 @@ fn columns(names: &[String], asked: &ReadOptions) -> Result<Vec<Column>> {
         // An export has them, and a new exemption has its own.
         "exemptionid" | "grantedat" => Ok(Column::Ignored),
         _ => bail!(
-            "column {name:?}: a file of exemptions says only who may be called. Take out those who may not, then leave \
-             out this column, or name it with --ignore-column"
+            "unknown column {name:?}: every row in the file gets an exemption. Delete any rows that must not be \
+             called, then delete this column or skip it with --ignore-column"
         ),
     };
     let columns = names.iter().zip(&plain_names).map(column).collect::<Result<Vec<_>>>()?;
     let has = |name: &str| plain_names.iter().any(|known| known == name) && !ignored.contains(name);
     let phones = ["phone", "phonenumber"].into_iter().filter(|name| has(name)).count();
-    ensure!(phones == 1, "the file needs one column phone_number");
+    ensure!(phones == 1, "the file needs exactly one phone_number column");
     let is_twice = |at: usize| !plain_names[at].is_empty() && plain_names[..at].contains(&plain_names[at]);
     if let Some(at) = (0..names.len()).find(|at| is_twice(*at)) {
-        bail!("column {:?} stands there twice", names[at]);
+        bail!("column {:?} appears twice", names[at]);
     }
     ensure!(
         has("since") || columns.iter().any(|column| matches!(column, Column::Day(_))),
-        "the file needs a column purchase_date, inquiry_date or consent_date, or since with --ground"
+        "the file needs a purchase_date, inquiry_date or consent_date column, or a since column with --ground"
     );
     ensure!(
         has("since") || (!has("ground") && asked.usual.ground.is_empty()),
-        "a ground goes with a column since; purchase_date, inquiry_date and consent_date say it themselves"
+        "--ground or a ground column needs a since column; purchase_date, inquiry_date and consent_date imply \
+         their own basis"
     );
     Ok(columns)
 }
@@ -196,7 +197,7 @@ fn exemptions(
             Column::Field(field) => original(cell).clone_into(field(&mut one)),
             Column::Day(ground) => days.push((ground.as_str().to_owned(), cell.clone())),
             Column::Ignored => {}
-            Column::Nameless => return Err("a cell in a column without a name".into()),
+            Column::Nameless => return Err("a value is in a column that has no header".into()),
         }
     }
     let usual = &asked.usual;
@@ -205,17 +206,17 @@ fn exemptions(
         days.push((if ground.is_empty() { usual.ground.clone() } else { ground }, since));
     }
     if days.is_empty() {
-        return Err("no day".into());
+        return Err("the date is missing".into());
     }
     if let Some(only) = &asked.only {
         let source = std::mem::take(&mut one.source);
         if !source.is_empty() && source != *only {
-            return Err(format!("another source than {only:?}, which the file is to replace"));
+            return Err(format!("the source column must be empty or {only:?}, the source being replaced"));
         }
     }
     let has_ended = one.expires_at.parse::<Timestamp>().is_ok_and(|end| end <= asked.begins);
     if has_ended && asked.only.is_none() {
-        return Err("it has ended, or does so within the hour; only --replace ends what was said before".into());
+        return Err("expires_at is past or within 1 hour; to end an existing exemption, use --replace".into());
     }
     let number = std::mem::take(&mut one.phone_number);
     let says_more = one != GrantExemptionRequest::default();
@@ -223,9 +224,9 @@ fn exemptions(
         one.granted_by.clone_from(&usual.granted_by);
     }
     for (ground, since) in days {
-        let since = day(&since).ok_or("a day is written as 2026-12-21, without a time")?;
+        let since = day(&since).ok_or("invalid date: use YYYY-MM-DD, without a time")?;
         if since > asked.today {
-            return Err("a day in the future".into());
+            return Err("the date is in the future".into());
         }
         let mut whole =
             GrantExemptionRequest { phone_number: number.clone(), ground, since: since.to_string(), ..one.clone() };

@@ -110,10 +110,10 @@ impl Export {
                 text.write_record(cells(one)?)?;
             }
             let full = std::mem::replace(&mut text, csv::Writer::from_writer(Vec::new()));
-            out.write(&full.into_inner().context("write the exemptions")?)?;
+            out.write(&full.into_inner().context("failed to write the exemptions")?)?;
             Ok(ControlFlow::Continue(()))
         };
-        pages(&client, self.of.question(), page).await.context("the export is not whole")?;
+        pages(&client, self.of.question(), page).await.context("the export is incomplete")?;
         let Some(path) = out.finish()? else { return Ok(ExitCode::SUCCESS) };
         match self.caller.output {
             Output::Json | Output::Jsonl => {

@@ -25,19 +25,20 @@ pub struct Lookup {
 /// Asks both, and shows what they say.
 pub async fn run(asked: Lookup) -> Result<ExitCode> {
     let client = super::super::client(&asked.caller)?;
-    let answer = client.lookup(&asked.registry, &asked.number).await.map_err(explain).context("look the number up")?;
+    let answer =
+        client.lookup(&asked.registry, &asked.number).await.map_err(explain).context("failed to look up the number")?;
     match asked.caller.output {
         Output::Json | Output::Jsonl => output::json(&answer)?,
         Output::Text => {
             let origin = if answer.origin_listed { "listed" } else { "not listed" };
             let here = answer.here.replace('_', " ");
             let both = match answer.agree {
-                Some(true) => "they agree",
-                Some(false) => "they differ: the list here may be older than its origin",
+                Some(true) => "the results match",
+                Some(false) => "the results differ, so the imported list may be out of date",
                 None => "nothing to compare",
             };
             output::line(format_args!(
-                "{}: {origin} at the origin of {}, {here} here: {both}",
+                "{}: {origin} at the provider of {}, {here} in this cluster: {both}",
                 answer.phone_number, answer.registry
             ))?;
         }

@@ -96,7 +96,8 @@ pub async fn run(asked: RegistryArgs) -> Result<ExitCode> {
         Act::List { caller } => list(&caller).await?,
         Act::Show(asked) => {
             let client = super::client(&asked.caller)?;
-            let found = client.get_registry(&asked.registry).await.map_err(explain).context("show the registry")?;
+            let found =
+                client.get_registry(&asked.registry).await.map_err(explain).context("failed to read the registry")?;
             show(&found, asked.caller.output)?;
         }
         Act::Lookup(asked) => return lookup::run(asked).await,
@@ -105,7 +106,7 @@ pub async fn run(asked: RegistryArgs) -> Result<ExitCode> {
         Act::Retire(asked) => {
             let client = super::client(&asked.caller)?;
             let retired = client.retire_registry(&asked.registry).await.map_err(explain);
-            tell(&retired.context("retire the registry")?, asked.caller.output)?;
+            tell(&retired.context("failed to retire the registry")?, asked.caller.output)?;
         }
         Act::Versions(act) => return super::versions::run(act).await,
     }
@@ -114,7 +115,7 @@ pub async fn run(asked: RegistryArgs) -> Result<ExitCode> {
 
 async fn list(caller: &Caller) -> Result<()> {
     let client = super::client(caller)?;
-    let answer = client.list_registries().await.map_err(explain).context("list the registries")?;
+    let answer = client.list_registries().await.map_err(explain).context("failed to list the registries")?;
     match caller.output {
         Output::Json | Output::Jsonl => output::list(caller.output, &answer, &answer.registries),
         Output::Text => table::all(&answer.registries),
@@ -136,7 +137,7 @@ async fn create(asked: Create) -> Result<()> {
         settings: Some(settings),
         ..CreateRegistryRequest::default()
     };
-    let made = client.create_registry(request).await.map_err(explain).context("create the registry")?;
+    let made = client.create_registry(request).await.map_err(explain).context("failed to create the registry")?;
     tell(&made, asked.caller.output)
 }
 
@@ -146,16 +147,16 @@ async fn update(asked: Update) -> Result<()> {
     let mut waivers = None;
     if asked.settings.waives() {
         // Those of before stay as they are now, and must still be so when this arrives.
-        let now = client.get_registry(&registry).await.map_err(explain).context("read the registry")?;
+        let now = client.get_registry(&registry).await.map_err(explain).context("failed to read the registry")?;
         edition = if edition == 0 { now.edition } else { edition };
         let before = now.settings.and_then(|settings| settings.waivers).filter(|_| !replace);
         waivers = Some(asked.settings.waivers(before.unwrap_or_default()));
     }
     let settings = RegistrySettings { waivers, ..asked.settings.read()? };
     let is_given = replace || asked.renew_key || settings != RegistrySettings::default();
-    ensure!(is_given, "nothing to change is given");
+    ensure!(is_given, "no settings to change; see `dnc registry update --help`");
     let request = UpdateRegistryRequest { registry, edition, settings: Some(settings), replace };
-    let changed = client.update_registry(request).await.map_err(explain).context("change the registry")?;
+    let changed = client.update_registry(request).await.map_err(explain).context("failed to update the registry")?;
     tell(&changed, asked.caller.output)
 }
 

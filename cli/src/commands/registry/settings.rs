@@ -179,7 +179,7 @@ impl SettingFlags {
 fn percent(text: &str) -> Result<Percent, String> {
     let limit = match text {
         "none" => None,
-        _ => Some(text.trim_end_matches('%').parse().map_err(|_| "a number of percent, or none".to_owned())?),
+        _ => Some(text.trim_end_matches('%').parse().map_err(|_| "expected a percentage or `none`".to_owned())?),
     };
     Ok(Percent { limit })
 }
@@ -188,27 +188,27 @@ fn mapping(file: &Path) -> Result<String> {
     if file.as_os_str().is_empty() {
         return Ok(String::new());
     }
-    let open = std::fs::File::open(file).with_context(|| format!("read the mapping {}", file.display()))?;
-    limited(open).with_context(|| format!("read the mapping {}", file.display()))
+    let open = std::fs::File::open(file).with_context(|| format!("cannot read the mapping file {}", file.display()))?;
+    limited(open).with_context(|| format!("cannot read the mapping file {}", file.display()))
 }
 
 fn key(file: &Path) -> Result<String> {
     let shown = file.display();
     let text = if file == Path::new("-") {
-        limited(std::io::stdin().lock()).context("read the key from standard input")?
+        limited(std::io::stdin().lock()).context("cannot read the key from standard input")?
     } else {
-        let open = std::fs::File::open(file).with_context(|| format!("read the key file {shown}"))?;
-        limited(open).with_context(|| format!("read the key file {shown}"))?
+        let open = std::fs::File::open(file).with_context(|| format!("cannot read the key file {shown}"))?;
+        limited(open).with_context(|| format!("cannot read the key file {shown}"))?
     };
     let key = text.trim();
-    ensure!(!key.is_empty(), "the key file {shown} is empty; to take a key away there is --remove-api-key");
+    ensure!(!key.is_empty(), "the key file {shown} is empty; to delete the stored key, use --remove-api-key");
     Ok(key.to_owned())
 }
 
 fn limited(from: impl Read) -> Result<String> {
     let mut text = String::new();
     from.take(MAX_FILE + 1).read_to_string(&mut text)?;
-    ensure!(text.len() as u64 <= MAX_FILE, "longer than {MAX_FILE} bytes");
+    ensure!(text.len() as u64 <= MAX_FILE, "the content is longer than {MAX_FILE} bytes");
     Ok(text)
 }
 

@@ -43,33 +43,36 @@ pub fn whole(registry: &Registry) -> Result<()> {
     let number = |number: Option<u32>| number.map_or_else(|| "-".into(), |number| number.to_string());
     let schedule = settings.schedule.as_ref().filter(|schedule| !schedule.cron.is_empty());
     let rows = [
-        ("number", registry.id.to_string()),
+        ("ID", registry.id.to_string()),
         ("edition", registry.edition.to_string()),
         ("created", moment(registry.created_at.as_ref())),
-        ("keeps versions", number(settings.keep_versions)),
-        ("guard", format!("shrinks {}, grows {}", percent(settings.shrink), percent(settings.growth))),
-        ("lists may be old", sourced(format!("{} days", number(settings.max_age_days)), &registry.max_age_source)),
-        ("relationship", {
+        ("versions kept", number(settings.keep_versions)),
+        ("guard", format!("max shrink {}, max growth {}", percent(settings.shrink), percent(settings.growth))),
+        ("max list age", sourced(format!("{} days", number(settings.max_age_days)), &registry.max_age_source)),
+        ("EBR period", {
             let (purchase, inquiry) = (number(settings.purchase_months), number(settings.inquiry_months));
-            sourced(format!("{purchase} months, {inquiry} after an inquiry"), &registry.relationship_source)
+            sourced(
+                format!("{purchase} months after a purchase, {inquiry} after an inquiry"),
+                &registry.relationship_source,
+            )
         }),
         ("format", text(&settings.format)),
         ("mapping", text(&settings.mapping)),
         ("CSV column", text(&settings.csv_column)),
         ("default country", number(settings.default_country)),
-        ("file names", text(&settings.file_names)),
-        ("files cover", text(&settings.covers)),
-        ("fetched from", text(&settings.url)),
-        ("looked up at", text(&settings.lookup_url)),
-        ("provider's key", if registry.has_key { "stored".into() } else { "-".into() }),
+        ("file name pattern", text(&settings.file_names)),
+        ("file coverage", text(&settings.covers)),
+        ("source URL", text(&settings.url)),
+        ("lookup URL", text(&settings.lookup_url)),
+        ("provider API key", if registry.has_key { "stored".into() } else { "-".into() }),
         (
             "schedule",
             schedule.map_or_else(|| "-".into(), |schedule| format!("{} ({})", schedule.cron, schedule.time_zone)),
         ),
         ("next sync", moment(registry.next_sync.as_ref())),
         ("last sync", registry.last_sync.as_ref().map_or_else(|| "-".into(), sync)),
-        ("requests a second", number(settings.rate_limit)),
-        ("waived", plain(&waived(settings))),
+        ("requests per second", number(settings.rate_limit)),
+        ("waivers", plain(&waived(settings))),
     ];
     let rows: Vec<Vec<String>> = rows.into_iter().map(|(name, value)| vec![name.into(), value]).collect();
     output::table(&["SETTING", "VALUE"], &rows)?;
@@ -94,7 +97,7 @@ fn waived(settings: &RegistrySettings) -> String {
     };
     let one = |waiver: &Waiver| {
         let areas = if waiver.all { "all".into() } else { few(&waiver.areas) };
-        let but = if waiver.except.is_empty() { String::new() } else { format!(" but {}", few(&waiver.except)) };
+        let but = if waiver.except.is_empty() { String::new() } else { format!(" except {}", few(&waiver.except)) };
         format!("{areas}{but} ({})", waiver.because)
     };
     let waivers = settings.waivers.iter().flat_map(|waivers| &waivers.waivers);
@@ -146,7 +149,7 @@ fn stale(days: i32) -> String {
 
 fn percent(given: Option<Percent>) -> String {
     let limit = given.and_then(|given| given.limit);
-    limit.map_or_else(|| "any".into(), |limit| format!("{limit}%"))
+    limit.map_or_else(|| "unlimited".into(), |limit| format!("{limit}%"))
 }
 
 fn moment(at: Option<&prost_types::Timestamp>) -> String {

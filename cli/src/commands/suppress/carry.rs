@@ -80,7 +80,7 @@ impl Export {
         let format = self.format.or_else(|| self.file.as_deref().and_then(Format::of)).unwrap_or(Format::Csv);
         let request = ExportSuppressionsRequest { format: format.word(), registry: self.registry };
         let client = client(&self.caller)?;
-        let pieces = client.export_suppressions(request).await.map_err(explain).context("export")?;
+        let pieces = client.export_suppressions(request).await.map_err(explain).context("export failed")?;
         self.encryption.create(self.file)?.receive(pieces, |piece| piece.chunk, self.caller.output).await?;
         Ok(ExitCode::SUCCESS)
     }
@@ -92,15 +92,15 @@ impl Import {
     pub async fn run(self) -> Result<ExitCode> {
         refuse_encrypted(&self.file)?;
         let Some(format) = self.format.or_else(|| Format::of(&self.file)) else {
-            bail!("{}: say --format csv or --format jsonl", self.file.display());
+            bail!("{}: unknown file extension; pass --format csv or --format jsonl", self.file.display());
         };
-        let metadata = std::fs::metadata(&self.file).with_context(|| format!("read {}", self.file.display()))?;
+        let metadata = std::fs::metadata(&self.file).with_context(|| format!("cannot read {}", self.file.display()))?;
         let header = ImportSuppressionsHeader { format: format.word(), registry: self.registry };
         let bar = bar::bytes(metadata.len());
         let client = client(&self.caller)?;
         let done = client.import_suppressions(header, &self.file, |sent| bar.set_position(sent)).await;
         bar.finish_and_clear();
-        let done = done.map_err(explain).context("import")?;
+        let done = done.map_err(explain).context("import failed")?;
         match self.caller.output {
             Output::Json | Output::Jsonl => {
                 let lines = done.refused_lines.iter().map(|line| json!({ "line": line.line, "error": line.error }));
@@ -111,11 +111,11 @@ impl Import {
             }
             Output::Text => {
                 for line in &done.refused_lines {
-                    output::line(format_args!("line {}: refused: {}", line.line, line.error))?;
+                    output::line(format_args!("line {}: rejected: {}", line.line, line.error))?;
                 }
                 let shown = output::thousands;
                 output::line(format_args!(
-                    "{} entries: {} added, {} there already, {} over, {} refused",
+                    "{} entries: {} added, {} already present, {} expired, {} rejected",
                     shown(done.entries),
                     shown(done.added),
                     shown(done.unchanged),

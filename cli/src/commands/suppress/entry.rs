@@ -151,7 +151,7 @@ impl Add {
             ..self.says.request(self.reason, self.added_by)
         };
         let answer = client(&self.caller)?.add_suppression(request).await;
-        let answer = answer.map_err(explain).context("add the suppression")?;
+        let answer = answer.map_err(explain).context("failed to add the opt-out")?;
         answer.notes.iter().for_each(output::warning);
         let (id, number, registry) = (answer.suppression_id, answer.phone_number, answer.registry);
         let ended = answer.exemptions_ended;
@@ -163,7 +163,7 @@ impl Add {
         }?;
         if ended > 0 {
             let exemptions = if ended == 1 { "exemption" } else { "exemptions" };
-            output::note(format_args!("{ended} {exemptions} of the number ended with this, for good"));
+            output::note(format_args!("this opt-out permanently ended {ended} {exemptions} for the number"));
         }
         Ok(ExitCode::SUCCESS)
     }
@@ -183,7 +183,7 @@ impl Remove {
             scope: self.scope,
         };
         let answer = client(&self.caller)?.remove_suppression(request).await;
-        let answer = answer.map_err(explain).context("remove the suppression")?;
+        let answer = answer.map_err(explain).context("failed to remove the opt-out")?;
         let (removed, kept) = (answer.removed, answer.kept);
         let (number, registry) = (answer.phone_number, answer.registry);
         match self.caller.output {
@@ -195,11 +195,11 @@ impl Remove {
             }
             Output::Text => {
                 let entries = if removed == 1 { "entry" } else { "entries" };
-                output::line(format_args!("{removed} {entries} of {number} removed from {registry}"))?;
+                output::line(format_args!("{removed} {entries} for {number} removed from {registry}"))?;
             }
         }
         if kept > 0 {
-            output::note(format_args!("{kept} stand: they were added after this request was made"));
+            output::note(format_args!("{kept} not removed: added after this request was made"));
         }
         Ok(ExitCode::SUCCESS)
     }
@@ -212,7 +212,7 @@ impl Verify {
         let request =
             VerifySuppressionRequest { phone_number: self.number, registry: self.registry, request_id: String::new() };
         let answer = client(&self.caller)?.verify_suppression(request).await;
-        let answer = answer.map_err(explain).context("verify the suppression")?;
+        let answer = answer.map_err(explain).context("failed to verify the opt-out")?;
         let (verified, number, registry) = (answer.verified, answer.phone_number, answer.registry);
         match self.caller.output {
             Output::Json | Output::Jsonl => output::json(&json!({
@@ -222,7 +222,7 @@ impl Verify {
             Output::Text if verified == 0 => output::line(format_args!("{number} has no entry in {registry}")),
             Output::Text => {
                 let entries = if verified == 1 { "entry" } else { "entries" };
-                output::line(format_args!("{verified} {entries} of {number} in {registry} verified"))
+                output::line(format_args!("{verified} {entries} for {number} in {registry} verified"))
             }
         }?;
         Ok(ExitCode::SUCCESS)

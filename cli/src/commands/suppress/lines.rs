@@ -66,7 +66,7 @@ pub struct Rejects {
 impl Lines {
     /// Begins to read a file.
     pub fn open(path: &Path, options: &Options) -> Result<Lines> {
-        let file = File::open(path).with_context(|| format!("read {}", path.display()))?;
+        let file = File::open(path).with_context(|| format!("cannot read {}", path.display()))?;
         let (sender, lines) = mpsc::channel(AHEAD);
         let (path, options) = (path.to_owned(), options.clone());
         let reading =
@@ -98,7 +98,7 @@ impl Lines {
 pub async fn check(path: &Path, options: &Options, partial: bool, rejects: Option<PathBuf>) -> Result<Extent> {
     let (path, options) = (path.to_owned(), options.clone());
     spawn_blocking(move || {
-        let file = File::open(&path).with_context(|| format!("read {}", path.display()))?;
+        let file = File::open(&path).with_context(|| format!("cannot read {}", path.display()))?;
         let (mut named, mut count, mut extent) = (Vec::new(), 0_u64, Extent::default());
         let (mut rejects, mut kept) = (rejects.map(Rejects::new), Ok(()));
         let read_as = read(&path, file, &options, &mut |line| {
@@ -123,7 +123,10 @@ pub async fn check(path: &Path, options: &Options, partial: bool, rejects: Optio
         if count > 0 {
             let more = count - named.len() as u64;
             let more = if more > 0 { format!("; and {more} more") } else { String::new() };
-            bail!("nothing was sent, --partial leaves bad lines out: {}{more}", named.join("; "));
+            bail!(
+                "nothing was sent; fix the invalid lines, or pass --partial to skip them: {}{more}",
+                named.join("; ")
+            );
         }
         Ok(extent)
     })
@@ -140,7 +143,7 @@ fn read(path: &Path, file: File, options: &Options, take: &mut dyn FnMut(Line) -
         let numbers = numbers.chain(row.bad.map(|why| Err(why.into())));
         for number in numbers {
             if !take(Line { line: row.line, number, cells: Arc::clone(&cells) }) {
-                return Err("nobody takes its lines any more");
+                return Err("reading was canceled");
             }
         }
         Ok(())
@@ -176,8 +179,8 @@ impl Rejects {
     /// All are in: says where they are, if there are any.
     pub fn finish(self) -> Result<()> {
         let Some(mut table) = self.table else { return Ok(()) };
-        table.flush().with_context(|| format!("write {}", self.path.display()))?;
-        output::note(format_args!("{} rejected lines are in {}", self.rows, self.path.display()));
+        table.flush().with_context(|| format!("cannot write {}", self.path.display()))?;
+        output::note(format_args!("wrote {} rejected lines to {}", self.rows, self.path.display()));
         Ok(())
     }
 }

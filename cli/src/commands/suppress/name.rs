@@ -20,10 +20,10 @@ pub fn of(path: &Path, longest: usize, usual: &AddSuppressionRequest) -> Result<
     let mut hash = words(usual);
     // Who asks again, after a purchase say, is in a file that was written anew, though it may read the same.
     let written = std::fs::metadata(path).and_then(|known| known.modified());
-    let written = written.with_context(|| format!("read {}", path.display()))?;
+    let written = written.with_context(|| format!("cannot read {}", path.display()))?;
     let seconds = written.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
     hash.update(seconds.to_be_bytes());
-    read(path, &mut hash).with_context(|| format!("read {}", path.display()))?;
+    read(path, &mut hash).with_context(|| format!("cannot read {}", path.display()))?;
     let digest: [u8; 32] = hash.finalize().into();
     let mut id = [0; 16];
     id.copy_from_slice(&digest[..16]);

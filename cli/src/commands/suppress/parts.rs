@@ -79,20 +79,24 @@ impl Bulk {
         if let Some(path) = &self.rejects {
             rejects::check(path, &[file.to_owned()])?;
         }
-        let can_be_read_again = std::fs::metadata(file).with_context(|| format!("read {}", file.display()))?.is_file();
+        let can_be_read_again =
+            std::fs::metadata(file).with_context(|| format!("cannot read {}", file.display()))?.is_file();
         let extent = match can_be_read_again {
             true => Some(lines::check(file, options, self.partial, self.rejects.clone()).await?),
             false if self.partial => None,
-            false => anyhow::bail!("{} can be read only once: save it as a file, or add --partial", file.display()),
+            false => anyhow::bail!(
+                "{} is not a regular file and cannot be validated first: save it to a file, or pass --partial",
+                file.display()
+            ),
         };
         let numbers = extent.map(|extent| extent.numbers);
         let own_id = extent.filter(|_| self.request_id.is_none()).map_or(Ok(None), own_id)?;
         let base = self.request_id.or(own_id).unwrap_or_else(Uuid::now_v7);
         let again = match own_id {
             Some(_) => "run the same command again".to_owned(),
-            None => format!("repeat with --request-id {base}"),
+            None => format!("run the command again with --request-id {base}"),
         };
-        output::note(format_args!("request id {base}; if this ends early, {again}: nothing is done twice"));
+        output::note(format_args!("request id {base}; if interrupted, {again} (nothing is applied twice)"));
 
         let stop = shutdown::on_signals()?;
         let bar = bar::numbers(numbers);
@@ -117,9 +121,9 @@ impl Bulk {
         bar.finish_and_clear();
         run.rejects.map_or(Ok(()), Rejects::finish)?;
         run.tally.print(deed, self.caller.output, base, numbers)?;
-        done.with_context(|| format!("it ended early; {again}"))?;
+        done.with_context(|| format!("the upload did not finish; {again}"))?;
         if stop.is_cancelled() {
-            output::note(format_args!("stopped; request id {base}; to go on, {again}"));
+            output::note(format_args!("stopped; request id {base}; to resume, {again}"));
         }
         Ok(ExitCode::from(if run.tally.is_whole() && !stop.is_cancelled() { 0 } else { IN_PART }))
     }
@@ -204,7 +208,7 @@ impl Run<'_> {
                 let why = explain(why);
                 // The router names what is wrong by its place in the request.
                 Err(match first {
-                    Some(line) => why.context(format!("positions count from line {line}")),
+                    Some(line) => why.context(format!("in the batch that starts at line {line}")),
                     None => why,
                 })
             }

@@ -110,14 +110,14 @@ impl Tally {
     fn words(&self, deed: BulkOperation, numbers: Option<u64>) -> Vec<String> {
         let shown = output::thousands;
         let done = match deed {
-            BulkOperation::Add => "in",
-            BulkOperation::Remove => "done",
+            BulkOperation::Add => "added",
+            BulkOperation::Remove => "processed",
         };
         let mut words = Vec::new();
         for (count, what) in [
-            (self.refused, "refused".to_owned()),
+            (self.refused, "rejected".to_owned()),
             (self.not_done, format!("not {done} yet")),
-            (self.unknown, format!("may be {done}: no answer came in time")),
+            (self.unknown, format!("may have been {done}: no response in time")),
         ] {
             if count > 0 {
                 words.push(format!("{} {what}", shown(count)));
@@ -128,9 +128,9 @@ impl Tally {
             _ => String::new(),
         };
         words.push(match deed {
-            BulkOperation::Add => format!("{}{of} numbers are in", shown(self.acknowledged)),
+            BulkOperation::Add => format!("{}{of} numbers added", shown(self.acknowledged)),
             BulkOperation::Remove => format!(
-                "{}{of} numbers done: {} entries removed, {} newer ones stand",
+                "{}{of} numbers processed: {} entries removed, {} newer entries kept",
                 shown(self.acknowledged),
                 shown(self.removed),
                 shown(self.kept)
@@ -155,8 +155,12 @@ mod tests {
             tally.add(&line, result, &mut None).unwrap();
         }
         tally.add_unanswered(2_000);
-        let words =
-            ["1 refused", "1 not in yet", "2,000 may be in: no answer came in time", "2 of 5,000 numbers are in"];
+        let words = [
+            "1 rejected",
+            "1 not added yet",
+            "2,000 may have been added: no response in time",
+            "2 of 5,000 numbers added",
+        ];
         assert_eq!(tally.words(BulkOperation::Add, Some(5_000)), words);
         assert!(!tally.is_whole());
     }

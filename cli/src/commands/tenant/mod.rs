@@ -104,12 +104,15 @@ pub async fn run(asked: TenantArgs) -> Result<ExitCode> {
         Act::List { caller } => list(&caller).await?,
         Act::Show { name, caller } => {
             let client = super::client(&caller)?;
-            tell(&client.get_tenant(&name).await.map_err(explain).context("show the tenant")?, caller.output)?;
+            tell(
+                &client.get_tenant(&name).await.map_err(explain).context("failed to read the tenant")?,
+                caller.output,
+            )?;
         }
         Act::Settings { name, caller } => {
             let client = super::client(&caller)?.for_tenant(&name)?;
             settings::show(
-                &client.get_tenant_settings().await.map_err(explain).context("read the settings")?,
+                &client.get_tenant_settings().await.map_err(explain).context("failed to read the settings")?,
                 caller.output,
             )?;
         }
@@ -121,7 +124,7 @@ pub async fn run(asked: TenantArgs) -> Result<ExitCode> {
 
 async fn list(caller: &Caller) -> Result<()> {
     let client = super::client(caller)?;
-    let answer = client.list_tenants().await.map_err(explain).context("list the tenants")?;
+    let answer = client.list_tenants().await.map_err(explain).context("failed to list the tenants")?;
     match caller.output {
         Output::Json | Output::Jsonl => output::list(caller.output, &answer, &answer.tenants),
         Output::Text => table(&answer.tenants),
@@ -133,7 +136,7 @@ async fn create(asked: Create) -> Result<()> {
     let holds = asked.terms.holds()?;
     let requires = asked.terms.requires(&Requires { federal: Some(true), registries: Vec::new() })?;
     let request = CreateTenantRequest { name: asked.name, holds, requires };
-    let made = client.create_tenant(request).await.map_err(explain).context("create the tenant")?;
+    let made = client.create_tenant(request).await.map_err(explain).context("failed to create the tenant")?;
     tell(&made, asked.caller.output)
 }
 
@@ -143,7 +146,7 @@ async fn update(asked: Update) -> Result<()> {
     let mut before = Requires::default();
     if asked.terms.adds_to_requires() {
         // The rest stays as it is now, and must still be so when this arrives.
-        let now = client.get_tenant(&asked.name).await.map_err(explain).context("read the tenant")?;
+        let now = client.get_tenant(&asked.name).await.map_err(explain).context("failed to read the tenant")?;
         before = now.requires.unwrap_or_default();
         edition = if edition == 0 { now.edition } else { edition };
     }
@@ -154,17 +157,17 @@ async fn update(asked: Update) -> Result<()> {
     if patch != TenantSettingsPatch::default() {
         let patch = TenantSettingsPatch { edition, holds, requires, keep_held, drops: asked.drops, ..patch };
         let changed = client.for_tenant(&asked.name)?.patch_tenant_settings(patch).await;
-        return settings::show(&changed.map_err(explain).context("change the tenant")?, asked.caller.output);
+        return settings::show(&changed.map_err(explain).context("failed to update the tenant")?, asked.caller.output);
     }
     ensure!(
         holds.is_some() || requires.is_some() || !asked.drops.is_empty(),
-        "nothing to change is given, such as --holds, --drops, --declines or --requires; --help lists all settings"
+        "no settings to change; pass --subscribe, --unsubscribe, --declines, --requires or another flag from --help"
     );
     let request = UpdateTenantRequest { name: asked.name, edition, holds, requires, keep_held, drops: asked.drops };
-    let changed = client.update_tenant(request).await.map_err(explain).context("change the tenant")?;
+    let changed = client.update_tenant(request).await.map_err(explain).context("failed to update the tenant")?;
     if keep_held && some && changed.holds.as_ref().is_some_and(|holds| holds.everything) {
         output::note(format_args!(
-            "{} holds everything, as before; for these alone: --holds nothing --holds ...",
+            "{} is still subscribed to everything; to limit it, use --subscribe nothing --subscribe REGISTRY=AREAS",
             changed.name
         ));
     }
@@ -232,7 +235,7 @@ impl TermFlags {
         Ok(match self.holds.as_slice() {
             [] => None,
             [one] if one == "everything" => Some(Holds { everything: true, registries: Vec::new() }),
-            given => Some(Holds { everything: false, registries: registries("--holds", given)? }),
+            given => Some(Holds { everything: false, registries: registries("--holds (--subscribe)", given)? }),
         })
     }
 

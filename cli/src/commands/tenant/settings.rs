@@ -81,7 +81,7 @@ pub fn show(settings: &TenantSettings, how: Output) -> Result<()> {
     let mut rows = vec![
         ("tenant", settings.tenant.clone()),
         ("edition", settings.edition.to_string()),
-        ("holds", holds(settings.holds.as_ref())),
+        ("subscriptions", holds(settings.holds.as_ref())),
         ("declines", settings.declines.join(", ")),
         ("requires", requires(settings.requires.as_ref())),
         ("brands", settings.brands.join("; ")),
