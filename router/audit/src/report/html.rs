@@ -8,6 +8,31 @@ const STYLE: &str = "body{font:11pt/1.45 system-ui,sans-serif;max-width:60em;mar
     tr{break-inside:avoid}pre{white-space:pre-wrap;overflow-wrap:anywhere;font-size:9pt}\
     @page{margin:18mm}@media print{body{margin:0;max-width:none;font-size:9.5pt}}";
 
+/// The terms that every page uses.
+const TERMS: &str = "<p>A check (scrub) compares one phone number with the Do Not Call (DNC) lists configured for this \
+    company, such as the National DNC Registry, state lists and its internal DNC list. CLEAR means that these lists \
+    allowed a call, which includes a federal or state listing overridden by an established business relationship (EBR) \
+    or written consent on file. It does not mean that the call was lawful. LISTED means that a list, opt-out or \
+    blocking rule prohibited a call. UNKNOWN means that the number could not be verified.</p>\n";
+
+/// What the findings from the audit log mean, and what they do not show.
+const SCOPE: &str = "<h2>Scope and limits</h2>\n<ul>\n\
+    <li>A status of \"met\" means only that the records show the evidence stated next to it. It does not establish the \
+    Telemarketing Sales Rule (TSR) safe harbor, which also requires written procedures, training, monitoring and \
+    enforcement, and that a prohibited call was the result of error. These records do not show those.</li>\n\
+    <li>Only calls that were reported to this system are evaluated. Each is matched to the last check of its number \
+    in the preceding 31 days that was made for the same brand and campaign, or for none. A check up to 2 seconds after \
+    the call also counts, to allow for clock differences.</li>\n\
+    <li>A violation in this report is a reported call without a valid CLEAR check, not a legal conclusion. The types \
+    are <code>unchecked</code> (no matching check), <code>listed</code> and <code>unknown</code> (the result of the \
+    check), <code>opted_out</code> (the check was CLEAR, but an opt-out was recorded before the call) and \
+    <code>stale</code> (the check was CLEAR, but a list that it used was too old by the time of the call).</li>\n\
+    <li>Apart from their effect on a check's result, opt-outs recorded more than 31 days before the period are not \
+    considered. Neither is an EBR or consent that ended, or a listing that was added, between a check and the \
+    call.</li>\n\
+    <li>Calling hours, consent for autodialed or prerecorded calls, and reassigned numbers are not checked.</li>\n\
+    </ul>\n";
+
 /// One table of a report.
 pub struct Table {
     /// What it is about.
@@ -26,19 +51,22 @@ pub fn tables(audit: &v1::AuditReport) -> Vec<Table> {
     };
     let opt_outs = audit.opt_outs.unwrap_or_default();
     let figures = [
-        vec![row("checks recorded", audit.checks), row("CLEAR", audit.clear), row("LISTED", audit.listed)],
+        vec![row("Checks recorded", audit.checks), row("CLEAR", audit.clear), row("LISTED", audit.listed)],
         by("LISTED", &audit.listed_by_reason),
         vec![row("UNKNOWN", audit.unknown)],
         by("UNKNOWN", &audit.unknown_by_cause),
         vec![
-            row("checks erased", audit.erased_checks),
-            row("calls reported", audit.calls),
-            row("violations", audit.violations),
+            row("Check records erased (not included above)", audit.erased_checks),
+            row("Calls reported", audit.calls),
+            row("Violations", audit.violations),
         ],
-        by("violations", &audit.violations_by_kind),
-        vec![row("opt-outs added", opt_outs.added), row("opt-outs removed", opt_outs.removed)],
-        vec![row("calls after an opt-out", opt_outs.calls_after)],
-        vec![row("milliseconds from an opt-out to the last CLEAR, at most", opt_outs.honoured_within_ms)],
+        by("Violations", &audit.violations_by_kind),
+        vec![
+            row("Opt-outs added to the internal DNC list", opt_outs.added),
+            row("Opt-outs removed from the internal DNC list", opt_outs.removed),
+        ],
+        vec![row("Reported calls after an opt-out", opt_outs.calls_after)],
+        vec![row("Longest time from an opt-out to a later CLEAR result (ms; 0 if none)", opt_outs.honoured_within_ms)],
     ];
     let safeguard =
         |one: &v1::Safeguard| vec![one.requirement.clone(), one.state.replace('_', " "), one.evidence.clone()];
@@ -62,29 +90,29 @@ pub fn tables(audit: &v1::AuditReport) -> Vec<Table> {
     };
     let tables = [
         Table {
-            title: "Safe harbor, 16 CFR 310.4(b)(3)",
-            head: &["Requirement", "State", "Evidence"],
+            title: "TSR safe harbor, 16 CFR 310.4(b)(3): what the records show",
+            head: &["Requirement", "Status", "Evidence"],
             rows: audit.safe_harbor.iter().map(safeguard).collect(),
         },
-        Table { title: "Records", head: &["What", "Count"], rows: figures.concat() },
+        Table { title: "Audit log totals", head: &["Item", "Count"], rows: figures.concat() },
         Table {
-            title: "Violations, the first thousand at most",
-            head: &["Called at", "Number", "Kind", "Call id", "Record of the call", "Record of the check"],
+            title: "Violations (up to the first 1,000)",
+            head: &["Called at", "Number", "Type", "Call ID", "Call record", "Check record"],
             rows: audit.first_violations.iter().map(violation).collect(),
         },
         Table {
-            title: "Gaps",
-            head: &["What is missing"],
+            title: "Known gaps in the audit log",
+            head: &["Missing records"],
             rows: audit.gaps.iter().map(|gap| vec![gap.message.clone()]).collect(),
         },
         Table {
-            title: "Lists behind CLEAR answers, the oldest of each day",
-            head: &["Day", "Registry", "Version", "Date of the list", "Days old"],
+            title: "Oldest list version used for CLEAR results, by day",
+            head: &["Date", "Registry", "Version", "List date", "Age (days)"],
             rows: audit.list_ages.iter().map(used).collect(),
         },
         Table {
-            title: "Syncs and imports",
-            head: &["Started", "Registry", "By", "Status", "Added", "Removed", "Message"],
+            title: "List updates (syncs and imports)",
+            head: &["Started", "Registry", "Trigger", "Status", "Added", "Removed", "Message"],
             rows: audit.syncs.iter().map(sync).collect(),
         },
     ];
@@ -94,10 +122,12 @@ pub fn tables(audit: &v1::AuditReport) -> Vec<Table> {
 /// The page.
 pub fn page(report: &v1::ComplianceReport) -> String {
     let period = report.period.clone().unwrap_or_default();
-    let title =
-        escaped(&format!("Do-Not-Call compliance of {}, {} to {}", report.tenant, period.start_date, period.end_date));
+    let title = escaped(&format!(
+        "Do Not Call compliance report for {}, {} to {}",
+        report.tenant, period.start_date, period.end_date
+    ));
     let absent = || v1::AuditReport {
-        note: "no audit log was read: these are counts alone".into(),
+        note: "no audit log was read, so this report contains only check counts".into(),
         ..v1::AuditReport::default()
     };
     let audit = report.audit.clone().unwrap_or_else(absent);
@@ -108,17 +138,20 @@ pub fn page(report: &v1::ComplianceReport) -> String {
             .collect()
     };
     let days = Table {
-        title: "Checks by day, as routers have counted them",
-        head: &["Day", "Checks", "CLEAR", "LISTED", "UNKNOWN"],
+        title: "Checks by day (from system counters, not from the audit log)",
+        head: &["Date", "Checks", "CLEAR", "LISTED", "UNKNOWN"],
         rows: report.days.iter().map(day).collect(),
     };
-    let mut body = format!("<h1>{title}</h1>\n<p>Days and times are UTC.</p>\n");
+    let mut body = format!("<h1>{title}</h1>\n<p>All dates and times are UTC.</p>\n{TERMS}");
     if !audit.note.is_empty() {
         body += &format!("<p><strong>Note: {}.</strong></p>\n", escaped(&audit.note));
     }
     body.extend(tables(&audit).iter().chain([&days]).map(table));
     if audit.complete {
-        body += "<h2>Checkpoint of the audit log</h2>\n<p><code>dnc audit prove</code> proves any record that this report rests on.</p>\n";
+        body += SCOPE;
+        body += "<h2>Audit log checkpoint</h2>\n<p>This signed checkpoint identifies the state of the audit log \
+            that the report was generated from. <code>dnc audit prove</code> exports a proof that a record is in \
+            the log.</p>\n";
         body += &format!("<pre>{}</pre>\n", escaped(&audit.checkpoint));
     }
     format!(

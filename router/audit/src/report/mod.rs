@@ -34,7 +34,7 @@ impl Audit {
         match Duration::from_secs(seconds.into()) {
             Duration::ZERO => Ok(USUAL),
             asked if asked <= LONG => Ok(asked),
-            _ => Err(Invalid::new("audit_time_s", format!("must be {} at most", LONG.as_secs()))),
+            _ => Err(Invalid::new("audit_time_s", format!("must be at most {} seconds", LONG.as_secs()))),
         }
     }
 
@@ -49,8 +49,11 @@ impl Audit {
         let work = self.try_report(tenant, counted, limit);
         let made = async { self.bounded(self.slot(Account::Tenant(tenant))?, limit, work).await }.await;
         Some(made.unwrap_or_else(|why| {
-            let more = if matches!(why, Error::TooSlow(_)) { ": give it more with `audit_time_s`" } else { "" };
-            v1::AuditReport { note: format!("the records were not read: {why}{more}"), ..v1::AuditReport::default() }
+            let more = if matches!(why, Error::TooSlow(_)) { "; allow more time with `audit_time_s`" } else { "" };
+            v1::AuditReport {
+                note: format!("the audit records could not be read: {why}{more}"),
+                ..v1::AuditReport::default()
+            }
         }))
     }
 
@@ -96,9 +99,13 @@ impl Audit {
         let mut report = tokio::task::spawn_blocking(|| tally.finish()).await?;
         report.checkpoint = log.checkpoint().to_string();
         let notes = [
-            behind.then(|| "the newest records are not in the archive yet, and are not counted".to_owned()),
-            (unjudged > 0)
-                .then(|| format!("{unjudged} calls are left out: checks of the 31 days before them are not kept")),
+            behind.then(|| "the most recent records are not archived yet and are not included".to_owned()),
+            (unjudged > 0).then(|| {
+                format!(
+                    "{unjudged} reported calls are excluded because checks from the 31 days before them \
+                    are past the retention period"
+                )
+            }),
         ];
         report.note = notes.into_iter().flatten().collect::<Vec<_>>().join("; ");
         report.safe_harbor = safe_harbor::of(&report, counted);

@@ -10,41 +10,47 @@ pub fn of(report: &v1::AuditReport, counted: &v1::ComplianceReport) -> Vec<v1::S
     let oldest = report.list_ages.iter().filter(|used| is_federal(&used.registry)).map(|used| used.age_days).max();
     let opt_outs = report.opt_outs.unwrap_or_default();
     let (recorded, calls) = (report.checks + report.erased_checks, report.calls);
-    let no_calls = "No calls were reported.";
+    let no_calls = "No calls were reported for this period.";
     vec![
         safeguard(
-            "The national registry was at most 31 days old (iv)",
+            "National DNC Registry version no more than 31 days old (iv)",
             oldest.map(|days| {
-                let said = format!("The oldest federal list behind a CLEAR answer was {days} days old.");
+                let said = format!("The oldest federal list used for a CLEAR result was {days} days old when checked.");
                 (days <= MAX_LIST_AGE_DAYS.into(), said)
             }),
-            "No CLEAR answer rested on a federal list.",
+            "No recorded CLEAR result used a federal list.",
         ),
         safeguard(
-            "Each call had a check that allowed it (iv)",
+            "Each reported call was scrubbed and CLEAR (iv)",
             (calls > 0).then(|| {
-                (report.violations == 0, format!("{} of {calls} reported calls had none.", report.violations))
+                let said = format!("Reported calls without a valid CLEAR check: {} of {calls}.", report.violations);
+                (report.violations == 0, said)
             }),
             no_calls,
         ),
         safeguard(
-            "The company's own list was kept and honoured (iii)",
+            "Internal DNC list maintained and honored (iii)",
             (calls > 0).then(|| {
-                let said =
-                    format!("{} opt-outs were added; {} calls came after one.", opt_outs.added, opt_outs.calls_after);
+                let said = format!(
+                    "Opt-outs added: {}. Reported calls after an opt-out: {}. Opt-outs recorded more than 31 \
+                     days before the period are not considered.",
+                    opt_outs.added, opt_outs.calls_after
+                );
                 (opt_outs.calls_after == 0, said)
             }),
             no_calls,
         ),
         safeguard(
-            "Records of the process were kept (iv)",
+            "Records of the scrubbing process maintained (iv)",
             (recorded + counted.total_checks > 0).then(|| {
                 let (checks, gaps) = (counted.total_checks, report.gaps.len());
-                let said =
-                    format!("{recorded} checks are recorded, and {checks} were counted; the log names {gaps} gaps.");
+                let said = format!(
+                    "Checks in the audit log: {recorded}. Checks counted by the system: {checks}. Known gaps \
+                     in the log: {gaps}."
+                );
                 (gaps == 0 && recorded >= checks, said)
             }),
-            "Nothing was checked.",
+            "No checks were recorded or counted in this period.",
         ),
     ]
 }
