@@ -219,5 +219,5 @@ impl Handler {
 
 fn about(field: &FieldDescriptor) -> String {
     let comment = comment(&field.parent_file(), field.path());
-    if field.is_list() { comment + " Separated by commas." } else { comment }
+    if field.is_list() { comment + " Comma-separated." } else { comment }
 }

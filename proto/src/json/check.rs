@@ -7,38 +7,39 @@ use utoipa::openapi::{ObjectBuilder, Type};
 
 use super::read_moment;
 use crate::v1::{CheckResponse, Evidence, LiftingExemption, MissingList, Reason, UnknownCause, Verdict};
-/// The answer for one number, alone or in a bulk.
+/// The result for one number, in a single or bulk check.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Answer)]
 pub struct CheckAnswer<'a> {
-    /// In E.164; as much as was sent of what is no number.
+    /// The number in E.164 format. For an invalid number, the input, which may be truncated.
     phone_number: &'a str,
     /// `CLEAR`, `LISTED` or `UNKNOWN`; null if the number could not be checked.
     #[schema(pattern = "^(CLEAR|LISTED|UNKNOWN)$")]
     verdict: Option<&'static str>,
-    /// Why it is UNKNOWN.
+    /// Why the verdict is UNKNOWN.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(schema_with = cause_schema)]
     unknown_cause: Option<&'static str>,
-    /// Whether it is CLEAR.
+    /// True only if the verdict is CLEAR.
     may_call: bool,
-    /// Whether the number must not be called. True for all that is not CLEAR, so that a caller that reads only this calls nobody by
-    /// mistake: `reasons` says whether a list names the number, or it is not known.
+    /// Whether the number must not be called. True for every result except CLEAR, so a client that reads only this
+    /// field fails closed. `reasons` shows whether the number is listed or could not be verified.
     on_dnc_list: bool,
-    /// Why it must not be called: why it is LISTED, the weightiest first; or `unknown_` and the cause; or what is wrong with the number.
+    /// Why the number must not be called: the reasons for LISTED, most serious first; `unknown_` followed by the cause;
+    /// or the error code for an invalid number.
     reasons: Vec<&'a str>,
-    /// The registries that list it.
+    /// The registries that list the number.
     sources: Vec<&'a str>,
     evidence: &'a [Evidence],
     #[serde(skip_serializing_if = "Option::is_none")]
     exemption: Option<&'a LiftingExemption>,
-    /// The lists without which an UNKNOWN number is not CLEAR.
+    /// The missing or outdated lists that make the verdict UNKNOWN.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     missing: &'a [MissingList],
     /// What the verdict depends on that a client might not expect, such as a waiver.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     notes: &'a [String],
-    /// The revision of the catalog by which it was judged.
+    /// The catalog revision used to evaluate the number.
     revision: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     checked_at: Option<Timestamp>,
@@ -70,7 +71,10 @@ pub fn cause_word(cause: UnknownCause) -> &'static str {
 
 fn cause_schema() -> ObjectBuilder {
     let pattern = format!("^({})$", UnknownCause::WORDS.join("|"));
-    ObjectBuilder::new().schema_type(Type::String).pattern(Some(pattern)).description(Some("Why it is UNKNOWN."))
+    ObjectBuilder::new()
+        .schema_type(Type::String)
+        .pattern(Some(pattern))
+        .description(Some("Why the verdict is UNKNOWN."))
 }
 
 /// The same, as a reason not to call.

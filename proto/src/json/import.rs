@@ -5,12 +5,12 @@ use utoipa::ToSchema;
 
 use crate::v1;
 
-/// What an import did, or would do.
+/// The result of an import or dry run.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Import)]
 pub struct ImportResult {
     registry: String,
-    /// Nothing was changed.
+    /// True for a dry run, which changes nothing.
     dry_run: bool,
     /// `full` or `changes`.
     #[schema(pattern = "^(full|changes)$")]
@@ -29,22 +29,22 @@ pub struct ImportResult {
     bad_lines: Vec<v1::BadLine>,
     files: Vec<v1::ImportedFile>,
     areas: Vec<v1::AreaChange>,
-    /// Something speaks against it: it would be held back, or was forced.
+    /// The list fails a safety check: it would be held for review, or it was forced.
     beyond_guard: bool,
     objections: Vec<v1::Objection>,
-    /// Deletions that are no later than what answered checks before: their numbers stay as they were.
+    /// Deletions that were skipped because they are not newer than the previously active list.
     passed_over: u64,
     forced: bool,
-    /// In a litigation registry: the numbers that were added with `add`, and are kept across loads.
+    /// In a litigation registry: the numbers that were added with `add`, and are kept across imports.
     #[serde(skip_serializing_if = "is_zero")]
     kept_additions: u64,
     notes: Vec<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     previews: Vec<v1::ListPreview>,
-    /// The lines that did not load, as CSV with the reason in the last column; if they were asked for.
+    /// The rejected lines, if requested, as CSV with the reason in the last column.
     #[serde(skip_serializing_if = "String::is_empty")]
     rejects: String,
-    /// Lines that did not load and that `rejects` lacks.
+    /// How many rejected lines are omitted from `rejects`.
     #[serde(skip_serializing_if = "is_zero")]
     rejects_left_out: u64,
     duration_ms: u64,

@@ -78,7 +78,7 @@ pub fn or_null<T: Default + PartialEq + Serialize, S: Serializer>(value: &T, to:
 /// Reads a text that is null where there is none, and never empty.
 pub fn filled<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
     match Option::<String>::deserialize(from)? {
-        Some(text) if text.is_empty() => Err(D::Error::invalid_length(0, &"a text")),
+        Some(text) if text.is_empty() => Err(D::Error::invalid_length(0, &"a non-empty string")),
         text => Ok(text.unwrap_or_default()),
     }
 }
@@ -112,10 +112,10 @@ fn read_moment(at: Option<Timestamp>) -> Option<jiff::Timestamp> {
     at.and_then(|at| jiff::Timestamp::new(at.seconds, at.nanos).ok())
 }
 
-/// For whom a rule holds, in two fields.
+/// The scope of a rule.
 #[derive(Serialize, ToSchema)]
 pub struct RuleScope<'a> {
-    /// The tenant for whose checks it holds; null if it holds for all.
+    /// The tenant whose checks the rule applies to. Null for a global rule.
     tenant: Option<&'a str>,
     global: bool,
 }

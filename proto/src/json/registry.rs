@@ -11,14 +11,14 @@ use super::tenant::Areas;
 use super::{AreaText, some};
 use crate::v1;
 
-/// What can be changed of a registry: all that is set but the provider's key.
+/// A registry's settings, except for the provider's API key.
 #[derive(Serialize, ToSchema)]
 pub struct RegistrySettings {
     jurisdiction: String,
     enabled: bool,
-    /// Days that its lists may be old at the time of a call.
+    /// The maximum list age at the time of a call, in days.
     max_age_days: u32,
-    /// Complete versions that are kept, the active one included.
+    /// How many complete versions to keep, including the active one.
     keep_versions: u32,
     guard: Guard,
     exemption_months: ExemptionMonths,
@@ -26,44 +26,44 @@ pub struct RegistrySettings {
     url: Option<String>,
     lookup_url: Option<String>,
     schedule: Option<v1::Schedule>,
-    /// Most requests a second to where its lists come from.
+    /// The maximum number of requests per second to the list source.
     rate_limit: u32,
-    /// Lists that are fetched are added to what is there, instead of replacing it.
+    /// Whether synced lists are added to the current list instead of replacing it.
     sync_adds: bool,
     waivers: Vec<Waiver>,
 }
 
-/// Areas in which it need not cover the numbers that it once covered, or that lie in its country or state. It ends by itself where a
-/// list covers them again.
+/// A waiver of required coverage: area codes that the registry does not have to cover, although it covered them before
+/// or they are in its country or state. It ends automatically for an area code that a list covers again.
 #[derive(Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct Waiver {
-    /// Places such as `CA` or `US-TX` are read too, and mean their areas.
+    /// The waived area codes. A country or state, such as `CA` or `US-TX`, means all of its area codes.
     areas: Areas,
-    /// All but these.
+    /// Area codes excluded from the waiver.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(value_type = Vec<AreaText>)]
     except: Vec<String>,
-    /// Why.
+    /// The reason for the waiver.
     #[schema(max_length = 256, pattern = r"\S")]
     because: String,
 }
 
-/// By how much a load may change it without being forced, percent; null means by any.
+/// How much an import may shrink or grow the list without `force`, in percent. Null means no limit.
 #[derive(Serialize, ToSchema)]
 struct Guard {
     shrink_percent: Option<u32>,
     growth_percent: Option<u32>,
 }
 
-/// How long a business relationship lifts its listings.
+/// How many months an established business relationship (EBR) overrides this registry's listings.
 #[derive(Serialize, ToSchema)]
 struct ExemptionMonths {
     purchase: u32,
     inquiry: u32,
 }
 
-/// How its files are read, where they do not say it themselves.
+/// How to parse the registry's files, if the files do not specify it.
 #[derive(Serialize, ToSchema)]
 struct Reading {
     format: Option<String>,
@@ -72,37 +72,37 @@ struct Reading {
     csv_column: Option<String>,
     default_country: u32,
     national_digits: Option<u32>,
-    /// How its files are called, where that tells the date or the area code of a list.
+    /// The file name pattern, if names contain the list date or area code.
     file_names: Option<String>,
-    /// What its files cover, where neither they nor whoever loads them say it.
+    /// The default coverage, if neither the files nor the import specify it.
     covers: Option<String>,
 }
 
-/// Body of a new registry, or of a change.
+/// The settings for creating or updating a registry.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RegistryBody {
-    /// Unique in the cluster for good.
+    /// The registry name. It is unique in the cluster and can never be reused.
     #[schema(nullable = false, min_length = 1, max_length = 64, pattern = "^[a-z0-9][a-z0-9._-]*$")]
     pub name: Option<String>,
-    /// Whose numbers it holds.
+    /// The registry type.
     #[schema(nullable = false, pattern = "^(federal|state|internal|litigation|wireless|partner)$")]
     pub r#type: Option<String>,
-    /// The tenant that it belongs to; without it, it is shared.
+    /// The tenant that owns the registry. If omitted, the registry is shared.
     #[schema(max_length = 64, pattern = "^([a-z0-9][a-z0-9._-]*)?$")]
     pub owner: Option<String>,
-    /// The edition that the change was made from; without it, or with 0, whatever it is now.
+    /// The expected resource version, to prevent lost updates. If omitted or 0, the update is unconditional.
     #[schema(format = "uint64", maximum = 18_446_744_073_709_551_615_u64)]
     pub edition: Option<u64>,
     /// Country or state code.
     #[schema(max_length = 64)]
     jurisdiction: Option<String>,
-    /// Whether it is consulted. What a live registry holds lists in any case.
+    /// Whether checks use the registry. Entries in an opt-out registry apply even if it is disabled.
     enabled: Option<bool>,
-    /// Days that its lists may be old at the time of a call; usually 31.
+    /// The maximum list age at the time of a call, in days (default: 31, unless the state has its own).
     #[schema(minimum = 1, maximum = 366)]
     max_age_days: Option<u32>,
-    /// Complete versions that are kept, the active one included; usually 3.
+    /// How many complete versions to keep, including the active one (default: 3).
     #[schema(minimum = 1, maximum = 20)]
     keep_versions: Option<u32>,
     #[serde(default)]
@@ -111,34 +111,34 @@ pub struct RegistryBody {
     exemption_months: ExemptionMonthsChange,
     #[serde(default)]
     reading: ReadingChange,
-    /// Where its lists are fetched from: `file`, `http`, `https`, `s3` or `sftp`, without a password.
-    /// Only for registries that are loaded from lists; null means nowhere.
+    /// The URL to sync lists from: `file`, `http`, `https`, `s3` or `sftp`, without a password. Only for registries
+    /// that are loaded from list files. Null removes the source.
     #[serde(default, deserialize_with = "given", alias = "api_endpoint")]
     #[schema(format = "list-url", max_length = 2048)]
     url: Option<Option<String>>,
-    /// Where a number can be looked up: `http` or `https`, with `{number}` once behind the host.
+    /// The URL for looking up a number: `http` or `https`, with `{number}` exactly once after the host.
     #[serde(default, deserialize_with = "given")]
     #[schema(format = "lookup-url", max_length = 2048)]
     lookup_url: Option<Option<String>>,
-    /// The provider's key. It is stored encrypted and never shown; null takes it away.
+    /// The provider's API key. It is stored encrypted and never returned. Null removes it.
     #[serde(default, deserialize_with = "given")]
     #[schema(write_only, format = "provider-key", max_length = 4096)]
     api_key: Option<Option<String>>,
-    /// When its lists are fetched; null means only on request. Means nothing without a `url`.
+    /// The sync schedule. Null means on request only. Has no effect without `url`.
     #[serde(default, deserialize_with = "given")]
     schedule: Option<Option<NewSchedule>>,
-    /// Most requests a second to where its lists come from; usually 10.
+    /// The maximum number of requests per second to the list source (default: 10).
     #[schema(minimum = 1, maximum = 1000)]
     rate_limit: Option<u32>,
-    /// Whether lists that are fetched are added to what is there, instead of replacing it. For partner, litigation and wireless
+    /// Whether synced lists are added to the current list instead of replacing it. For partner, litigation and wireless
     /// lists only.
     sync_adds: Option<bool>,
-    /// Where it need not cover what it owes; these replace those that were there.
+    /// Waivers of required coverage. They replace all existing waivers.
     #[schema(nullable = false, max_items = 32)]
     waivers: Option<Vec<Waiver>>,
 }
 
-/// By how much a load may change it without being forced, percent; null means by any.
+/// How much an import may shrink or grow the list without `force`, in percent. Null means no limit.
 #[derive(Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct GuardChange {
@@ -150,7 +150,7 @@ struct GuardChange {
     growth_percent: Option<Option<u32>>,
 }
 
-/// How long a business relationship lifts its listings.
+/// How many months an established business relationship (EBR) overrides this registry's listings.
 #[derive(Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct ExemptionMonthsChange {
@@ -160,14 +160,14 @@ struct ExemptionMonthsChange {
     inquiry: Option<u32>,
 }
 
-/// How its files are read, where they do not say it themselves; null takes away what is set.
+/// How to parse the registry's files, if the files do not specify it. Null clears a setting.
 #[derive(Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct ReadingChange {
     #[serde(default, deserialize_with = "given")]
     #[schema(pattern = "^(ftc_flat|digits|xml|csv|vcard|change|mapped)?$")]
     format: Option<Option<String>>,
-    /// Which columns hold what, of a list whose layout is its own.
+    /// The column mapping, for a list with a custom layout.
     #[serde(default, deserialize_with = "given")]
     #[schema(value_type = Option<Object>, example = json!({
         "layout": {"delimited": {"delimiter": "|", "quoted": false}},
@@ -175,37 +175,37 @@ struct ReadingChange {
         "columns": {"number": {"whole": {"column": 1}}, "country": null, "time": null, "action": null},
     }))]
     mapping: Option<Option<Value>>,
-    /// The column of a CSV file that holds the number.
+    /// The CSV column that contains the phone number.
     #[serde(default, deserialize_with = "given")]
     #[schema(max_length = 128)]
     csv_column: Option<Option<String>>,
-    /// The calling code of numbers that come without one.
+    /// The country calling code for numbers that have none.
     #[schema(minimum = 1, maximum = 999)]
     default_country: Option<u32>,
-    /// How many digits a national number of that country has.
+    /// The number of digits in that country's national numbers.
     #[serde(default, deserialize_with = "given")]
     #[schema(minimum = 4, maximum = 14)]
     national_digits: Option<Option<u32>>,
-    /// How its files are called, where their names tell the date or the area code of a list: `tx_{date}.zip`,
-    /// `mo_{area}_{date:%m%d%Y}.txt`; `*` stands for anything. Null for names like those of the national registry.
+    /// The file name pattern, if names contain the list date or area code: `tx_{date}.zip`,
+    /// `mo_{area}_{date:%m%d%Y}.txt`. `*` matches anything. Null means National DNC Registry file names.
     #[serde(default, deserialize_with = "given")]
     #[schema(format = "name-pattern", max_length = 200, example = "tx_{date}.zip")]
     file_names: Option<Option<String>>,
-    /// What its files cover, where neither they nor whoever loads them say it: area codes, countries and states, with
-    /// commas between them; or `all`, which is all of its jurisdiction.
+    /// The default coverage, if neither the files nor the import specify it: comma-separated area codes, countries and
+    /// states, or `all` for the registry's whole jurisdiction.
     #[serde(default, deserialize_with = "given")]
     #[schema(format = "areas", max_length = 12000, example = "all")]
     covers: Option<Option<String>>,
 }
 
-/// When lists are fetched.
+/// A sync schedule.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct NewSchedule {
-    /// Minute, hour, day of month, month, day of week.
+    /// A cron expression: minute, hour, day of month, month, day of week.
     #[schema(format = "cron", max_length = 128, example = "0 3 * * *")]
     cron: String,
-    /// By its IANA name.
+    /// An IANA time zone name.
     #[schema(format = "time-zone", max_length = 64, example = "America/New_York")]
     time_zone: String,
 }

@@ -11,7 +11,7 @@ use crate::v1;
 pub struct StartedSync {
     registry: String,
     sync_id: Option<String>,
-    /// `running`, or how it ended if that was waited for; `refused` if it was not started.
+    /// `running`, or the outcome if the sync finished within the wait; `refused` if it was not started.
     status: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<String>,

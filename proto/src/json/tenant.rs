@@ -8,33 +8,33 @@ use utoipa::ToSchema;
 use super::AreaText;
 use crate::v1::{self, RegistryAreas};
 
-/// `"everything"`, or registries with their areas.
+/// The tenant's list subscriptions: `"everything"`, or registries with their area codes.
 #[derive(Serialize, Deserialize, ToSchema)]
 #[serde(untagged)]
 pub enum Holds {
-    /// All there are.
+    /// All registries and area codes.
     Everything(Everything),
-    /// These.
+    /// Only those listed.
     These(BTreeMap<String, Areas>),
 }
 
-/// What must cover a number before it can be CLEAR.
+/// The lists that must cover a number before it can be CLEAR.
 #[derive(Serialize, ToSchema)]
 pub struct Requires {
-    /// A federal registry.
+    /// Whether a federal registry is required.
     federal: bool,
-    /// These registries, in these areas.
+    /// The required registries, each with the area codes in which it is required.
     registries: BTreeMap<String, Areas>,
 }
 
-/// The same, as a body gives it.
+/// The lists that must cover a number before it can be CLEAR, as set in a request.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewRequires {
-    /// A federal registry; without it, true.
+    /// Whether a federal registry is required (default: true).
     #[serde(default = "yes")]
     federal: bool,
-    /// These registries, in these areas.
+    /// The required registries, each with the area codes in which it is required.
     #[serde(default)]
     registries: BTreeMap<String, Areas>,
 }
@@ -43,30 +43,30 @@ pub struct NewRequires {
 #[derive(Serialize, Deserialize, ToSchema)]
 #[serde(untagged)]
 pub enum Areas {
-    /// All that the registry covers.
+    /// All area codes that the registry covers.
     All(All),
-    /// These.
+    /// Only those listed.
     These(SomeAreas),
 }
 
-/// One area at least.
+/// One or more area codes.
 #[derive(Serialize, Deserialize, ToSchema)]
 #[schema(value_type = Vec<AreaText>, min_items = 1)]
 pub struct SomeAreas(Vec<String>);
 
-/// The word for all registries and areas, whatever comes.
+/// All registries and area codes, including future ones.
 #[derive(Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Everything {
-    /// It.
+    /// The only value.
     Everything,
 }
 
-/// The word for all areas that a registry covers.
+/// All area codes that a registry covers.
 #[derive(Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum All {
-    /// It.
+    /// The only value.
     All,
 }
 

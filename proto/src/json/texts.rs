@@ -42,7 +42,7 @@ text!(
     32,
     PHONE_PATTERN,
     "+12015550100",
-    "A phone number: E.164, or ten digits of the North American plan."
+    "A phone number in E.164 format, or a 10-digit North American number."
 );
 
 text!(
@@ -51,7 +51,7 @@ text!(
     36,
     ID_PATTERN,
     "019aa5f0-7c3e-7b1a-9d52-3f6e8c1b2a40",
-    "A UUID, with or without dashes. Where it names the request, an empty one is none."
+    "A UUID, with or without dashes. An empty request ID is treated as omitted."
 );
 
 text!(
@@ -60,7 +60,7 @@ text!(
     64,
     "^([a-z0-9][a-z0-9._-]*)?$",
     "internal",
-    "The name of a registry. Where it may be left out, an empty one is as if it were."
+    "The name of a registry. If the name is optional, an empty string is treated as omitted."
 );
 
 text!(
@@ -69,7 +69,8 @@ text!(
     5,
     AREA_PATTERN,
     "201",
-    "An area code of the North American plan, or + and the calling code of another country. A country, state or province, such as US, US-TX or CA-ON, stands for all of its area codes."
+    "A North American area code, or + followed by another country's calling code. A country, state or province, such \
+     as US, US-TX or CA-ON, means all of its area codes."
 );
 
 /// The country codes of two digits and of three, that of Italy apart; `PHONE_PATTERN` and `AREA_PATTERN` have them.

@@ -6,7 +6,7 @@ use utoipa::ToSchema;
 use super::some;
 use crate::v1;
 
-/// One version.
+/// A list version.
 #[derive(Serialize, ToSchema)]
 #[schema(as = ListedVersion)]
 pub struct Version {
@@ -18,7 +18,7 @@ pub struct Version {
     content: Option<Content>,
 }
 
-/// What is known of a complete version.
+/// The details of a complete version.
 #[derive(Serialize, ToSchema)]
 struct Content {
     numbers: u64,

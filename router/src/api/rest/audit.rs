@@ -26,34 +26,34 @@ const MISSING_WITNESSES: &str = "dnc-missing-witnesses";
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct ExportParams {
-    /// Records of this number: its history.
+    /// Only records for this phone number.
     #[serde(default)]
     #[param(value_type = PhoneText)]
     phone_number: String,
-    /// From this time on, or from the beginning of this day (UTC).
+    /// Start time, or a date for the start of that day (UTC).
     #[serde(default)]
     #[param(format = "time-or-day")]
     from: String,
-    /// Until this time, or to the end of this day.
+    /// End time, or a date for the end of that day (UTC).
     #[serde(default)]
     #[param(format = "time-or-day")]
     until: String,
-    /// Checks and calls with this id.
+    /// Only checks and calls with this call ID.
     #[serde(default)]
     #[param(max_length = 128)]
     call_id: String,
-    /// Checks with this verdict.
+    /// Only checks with this verdict.
     #[serde(default)]
     #[param(pattern = "^(CLEAR|LISTED|UNKNOWN|clear|listed|unknown)?$")]
     verdict: String,
-    /// Records of this kind.
+    /// Only records of this kind.
     #[serde(default)]
     #[param(pattern = "^(checks|changes|calls)?$")]
     kind: String,
-    /// Those of the whole cluster instead of the tenant's. It needs a key that is no tenant's.
+    /// Export cluster-wide records instead of the tenant's. Requires a cluster-wide API key.
     #[serde(default)]
     cluster: bool,
-    /// By default, `csv`.
+    /// The file format (default: `csv`).
     #[serde(default)]
     #[param(pattern = "^(csv|parquet)?$")]
     format: String,
@@ -64,7 +64,7 @@ pub struct ExportParams {
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct ProofParams {
-    /// It is a record of the whole cluster.
+    /// Whether the record is cluster-wide instead of the tenant's.
     #[serde(default)]
     cluster: bool,
 }
@@ -79,18 +79,18 @@ pub fn long_routes() -> OpenApiRouter<State> {
     OpenApiRouter::new().routes(routes!(export))
 }
 
-/// The proof of a record, as a file for `dnc audit verify`.
+/// Returns the proof of a record, as a file for `dnc audit verify`.
 ///
-/// The header `dnc-missing-witnesses` names those that should have signed it, and have not.
+/// The header `dnc-missing-witnesses` lists the configured witnesses that have not signed it.
 #[utoipa::path(
     get,
     path = "/api/v1/dnc/audit/records/{id}/proof",
     operation_id = "prove_record",
     tag = "audit",
-    params(("id" = String, Path, description = "The record.", pattern = "^[0-9]{1,18}:[0-9]{1,9}$"), ProofParams, TenantHeader),
+    params(("id" = String, Path, description = "The record ID.", pattern = "^[0-9]{1,18}:[0-9]{1,9}$"), ProofParams, TenantHeader),
     responses(
         (status = 200, description = "The proof.", body = Object),
-        (status = 409, description = "This router has no archive, or it is damaged."),
+        (status = 409, description = "This router has no audit archive, or the archive is corrupt."),
     )
 )]
 async fn prove(
@@ -105,9 +105,9 @@ async fn prove(
     Ok(([(CONTENT_TYPE, "application/json")], missing, proof).into_response())
 }
 
-/// Records as a file.
+/// Exports audit records as a file.
 ///
-/// The body breaks off without its last chunk if not all could be sent.
+/// If the export fails partway, the response ends without its final HTTP chunk.
 #[utoipa::path(
     get,
     path = "/api/v1/dnc/audit/export",
@@ -119,7 +119,7 @@ async fn prove(
             (String = "text/csv"),
             (Vec<u8> = "application/vnd.apache.parquet"),
         )),
-        (status = 409, description = "This router has no archive, or it is damaged."),
+        (status = 409, description = "This router has no audit archive, or the archive is corrupt."),
     )
 )]
 async fn export(

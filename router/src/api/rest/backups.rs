@@ -21,7 +21,7 @@ use crate::api::state::State;
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct PlaceParams {
-    /// `file:///folder` on the router's machine, or `s3://bucket/path`.
+    /// The backup location: `file:///directory` on the router's machine, or `s3://bucket/path`.
     #[param(max_length = 2048, format = "backup-place")]
     place: String,
 }
@@ -31,14 +31,14 @@ pub fn routes() -> OpenApiRouter<State> {
     OpenApiRouter::new().routes(routes!(list, create)).routes(routes!(verify)).routes(routes!(restore))
 }
 
-/// Lists the backups in a place, those included that were never completed.
+/// Lists the backups in a location, including incomplete ones.
 #[utoipa::path(
     get,
     path = "/api/v1/cluster/backups",
     operation_id = "list_backups",
     tag = "cluster",
     params(PlaceParams),
-    responses((status = 200, description = "The backups, the newest first.", body = v1::BackupList))
+    responses((status = 200, description = "The backups, newest first.", body = v1::BackupList))
 )]
 pub async fn list(
     call: Call,
@@ -47,7 +47,7 @@ pub async fn list(
     call.list_backups(v1::ListBackupsRequest { place }).await.map(Json).map_err(|why| Problem::of(&*why.0))
 }
 
-/// Makes a backup while the cluster serves: everything acknowledged before is in it.
+/// Creates an online backup that includes every write acknowledged before it started.
 #[utoipa::path(
     post,
     path = "/api/v1/cluster/backups",
@@ -55,8 +55,8 @@ pub async fn list(
     tag = "cluster",
     request_body = v1::CreateBackupRequest,
     responses(
-        (status = 200, description = "It is complete.", body = v1::BackupResult),
-        (status = 409, description = "The place does not take it, or the cluster is being restored.")
+        (status = 200, description = "The backup is complete.", body = v1::BackupResult),
+        (status = 409, description = "The backup cannot be written to this location, or the cluster is being restored.")
     )
 )]
 pub async fn create(call: Call, Body(asked): Body<v1::CreateBackupRequest>) -> Result<Json<v1::BackupResult>, Problem> {
@@ -64,7 +64,7 @@ pub async fn create(call: Call, Body(asked): Body<v1::CreateBackupRequest>) -> R
     untold(async move |progress: Progress| backups.create(&asked.place, &progress).await).await
 }
 
-/// Reads a backup and compares it with its checksums.
+/// Reads a backup and verifies its checksums.
 #[utoipa::path(
     post,
     path = "/api/v1/cluster/backups/verify",
@@ -72,9 +72,9 @@ pub async fn create(call: Call, Body(asked): Body<v1::CreateBackupRequest>) -> R
     tag = "cluster",
     request_body = v1::VerifyBackupRequest,
     responses(
-        (status = 200, description = "It is whole.", body = v1::BackupResult),
-        (status = 404, description = "There is no such backup."),
-        (status = 409, description = "It is not complete, or damaged; the file is named.")
+        (status = 200, description = "The backup is intact.", body = v1::BackupResult),
+        (status = 404, description = "Backup not found."),
+        (status = 409, description = "The backup is incomplete or corrupt. The error names the file.")
     )
 )]
 pub async fn verify(call: Call, Body(asked): Body<v1::VerifyBackupRequest>) -> Result<Json<v1::BackupResult>, Problem> {
@@ -82,8 +82,9 @@ pub async fn verify(call: Call, Body(asked): Body<v1::VerifyBackupRequest>) -> R
     untold(async move |progress: Progress| backups.verify(&asked.place, &asked.name, &progress).await).await
 }
 
-/// Restores a backup into a newly founded cluster. No check is CLEAR until all of it is there, and it is confirmed that later
-/// opt-outs are, too.
+/// Restores a backup into a newly bootstrapped cluster.
+///
+/// No check returns CLEAR until the restore is complete and you confirm that later opt-outs have been reapplied.
 #[utoipa::path(
     post,
     path = "/api/v1/cluster/backups/restore",
@@ -91,9 +92,9 @@ pub async fn verify(call: Call, Body(asked): Body<v1::VerifyBackupRequest>) -> R
     tag = "cluster",
     request_body = v1::RestoreBackupRequest,
     responses(
-        (status = 200, description = "It is restored, and answers checks.", body = v1::BackupResult),
-        (status = 404, description = "There is no such backup."),
-        (status = 409, description = "The cluster is not empty, or the backup is not complete, or damaged.")
+        (status = 200, description = "The backup is restored, and the cluster serves checks.", body = v1::BackupResult),
+        (status = 404, description = "Backup not found."),
+        (status = 409, description = "The cluster is not empty, or the backup is incomplete or corrupt.")
     )
 )]
 pub async fn restore(

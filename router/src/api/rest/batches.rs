@@ -22,46 +22,46 @@ use crate::api::state::State;
 /// Malformed items that a problem names; its detail says how many there are.
 const FAULTS_SHOWN: usize = 1_000;
 
-/// What became of a bulk.
+/// The result of a bulk write.
 #[derive(Serialize, ToSchema)]
 #[schema(as = BulkOutcome)]
 pub struct BulkShown {
-    /// Names the request: repeating it with this id is safe.
+    /// The request ID. It is safe to retry with this ID.
     request_id: String,
     acknowledged: u64,
     refused: u64,
     not_done: u64,
     unknown: u64,
-    /// One for each item, in the order of the request.
+    /// One result per item, in request order.
     results: Vec<ItemShown>,
     /// Warnings about the scopes of added entries.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     notes: Vec<&'static str>,
 }
 
-/// What became of one item.
+/// The result for one item.
 #[derive(Serialize, ToSchema)]
 #[schema(as = ItemOutcome)]
 struct ItemShown {
-    /// Where it stands in the request, from 0.
+    /// The item's zero-based position in the request.
     position: usize,
     /// `acknowledged`, `refused`, `not_done` or `unknown`.
     #[schema(pattern = "^(acknowledged|refused|not_done|unknown)$")]
     outcome: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
     suppression_id: Option<String>,
-    /// In a bulk of exemptions.
+    /// Set only for exemptions.
     #[serde(skip_serializing_if = "Option::is_none")]
     exemption_id: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     phone_number: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     removed: Option<u64>,
-    /// Entries that stand because they are newer than the request; in a bulk of exemptions, 1 if an opt-out, a revocation
-    /// or another exemption is newer than what it rests on.
+    /// Entries that were kept because they are newer than the request. For an exemption: 1 if an opt-out, a revocation
+    /// or another exemption is newer than its purchase, inquiry or consent.
     #[serde(skip_serializing_if = "dnc_proto::json::is_nothing")]
     kept: u64,
-    /// Exemptions of the number that its entry ended.
+    /// How many of the number's exemptions this opt-out ended.
     #[serde(skip_serializing_if = "dnc_proto::json::is_nothing")]
     exemptions_ended: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -81,7 +81,7 @@ pub fn routes() -> OpenApiRouter<State> {
     OpenApiRouter::new().routes(routes!(add)).routes(routes!(remove)).routes(routes!(grant)).routes(routes!(revoke))
 }
 
-/// Lists many numbers.
+/// Adds opt-outs in bulk.
 #[utoipa::path(
     post,
     path = "/api/v1/dnc/suppression/bulk",
@@ -90,8 +90,8 @@ pub fn routes() -> OpenApiRouter<State> {
     params(TenantHeader, KeyHeader),
     request_body = BulkAddSuppressionsRequest,
     responses(
-        (status = 200, description = "All of them are acknowledged.", body = BulkShown),
-        (status = 207, description = "Each result says what became of its item.", body = BulkShown),
+        (status = 200, description = "All items are acknowledged.", body = BulkShown),
+        (status = 207, description = "Not all items are acknowledged. See each item's result.", body = BulkShown),
     )
 )]
 pub async fn add(
@@ -104,7 +104,7 @@ pub async fn add(
     shown(state.suppressions.add_bulk(tenant, body), Of::Additions).await
 }
 
-/// Lists many numbers no more.
+/// Removes opt-outs in bulk.
 #[utoipa::path(
     post,
     path = "/api/v1/dnc/suppression/bulk-remove",
@@ -113,8 +113,8 @@ pub async fn add(
     params(TenantHeader, KeyHeader),
     request_body = BulkRemoveSuppressionsRequest,
     responses(
-        (status = 200, description = "All of them are acknowledged.", body = BulkShown),
-        (status = 207, description = "Each result says what became of its number.", body = BulkShown),
+        (status = 200, description = "All items are acknowledged.", body = BulkShown),
+        (status = 207, description = "Not all items are acknowledged. See each item's result.", body = BulkShown),
     )
 )]
 pub async fn remove(
@@ -127,10 +127,10 @@ pub async fn remove(
     shown(state.suppressions.remove_bulk(tenant, body), Of::Removals).await
 }
 
-/// Exempts many numbers, as a file says it that comes again and again.
+/// Grants exemptions in bulk, such as from a recurring file.
 ///
-/// What stands already is granted once, and of one source and ground the latest day counts. Nothing is granted if an item is
-/// malformed.
+/// An existing exemption is not duplicated. For the same source and basis (`ground`), the latest date applies. If any
+/// item is malformed, nothing is granted.
 #[utoipa::path(
     post,
     path = "/api/v1/dnc/exemptions/bulk",
@@ -139,8 +139,8 @@ pub async fn remove(
     params(TenantHeader, KeyHeader),
     request_body = BulkGrantExemptionsRequest,
     responses(
-        (status = 200, description = "All of them are acknowledged.", body = BulkShown),
-        (status = 207, description = "Each result says what became of its item.", body = BulkShown),
+        (status = 200, description = "All items are acknowledged.", body = BulkShown),
+        (status = 207, description = "Not all items are acknowledged. See each item's result.", body = BulkShown),
     )
 )]
 pub async fn grant(
@@ -153,7 +153,7 @@ pub async fn grant(
     shown(state.exemptions.grant_bulk(tenant, body), Of::Exemptions).await
 }
 
-/// Ends many exemptions.
+/// Revokes exemptions in bulk.
 #[utoipa::path(
     post,
     path = "/api/v1/dnc/exemptions/bulk-revoke",
@@ -162,8 +162,8 @@ pub async fn grant(
     params(TenantHeader, KeyHeader),
     request_body = BulkRevokeExemptionsRequest,
     responses(
-        (status = 200, description = "None of them stands any more.", body = BulkShown),
-        (status = 207, description = "Each result says what became of its item.", body = BulkShown),
+        (status = 200, description = "None of the exemptions is active anymore.", body = BulkShown),
+        (status = 207, description = "Not all items are acknowledged. See each item's result.", body = BulkShown),
     )
 )]
 pub async fn revoke(
@@ -210,7 +210,9 @@ fn answer(done: &BulkAnswer, of: Of) -> (StatusCode, Json<BulkShown>) {
             Outcome::Acknowledged => ("acknowledged", None),
             Outcome::Refused(why) => ("refused", Some(why.clone())),
             Outcome::NotDone(why) => ("not_done", Some(why.clone())),
-            Outcome::Unknown => ("unknown", Some("not confirmed in time: it may have been done".into())),
+            Outcome::Unknown => {
+                ("unknown", Some("the write was not confirmed in time and may have been applied".into()))
+            }
         };
         *match &item.outcome {
             Outcome::Acknowledged => &mut shown.acknowledged,

@@ -34,7 +34,9 @@ pub async fn receive(body: Body, endpoint: &Endpoint, ticket: &Ticket, options: 
         let declared = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
         admit(declared, ItemCount::default())?;
         let (mut bytes, mut chunks) = (Vec::with_capacity(declared), body.into_data_stream());
-        while let Some(chunk) = chunks.try_next().await.map_err(|_| Problem::malformed("the body could not be read"))? {
+        while let Some(chunk) =
+            chunks.try_next().await.map_err(|_| Problem::malformed("failed to read the request body"))?
+        {
             admit(bytes.len() + chunk.len(), ItemCount::default())?;
             bytes.extend_from_slice(&chunk);
         }

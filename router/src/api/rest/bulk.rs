@@ -11,20 +11,20 @@ use utoipa::ToSchema;
 /// The start of the response.
 const WHOLE: &str = r#"{"results":["#;
 
-/// The answer to a bulk check.
+/// The response to a bulk check.
 #[derive(Serialize, ToSchema)]
 #[schema(as = BulkAnswer)]
 pub struct BulkShown<'a> {
-    /// One answer for each number, in the order of the request.
+    /// One result per number, in request order.
     results: Vec<CheckAnswer<'a>>,
     total_checked: usize,
-    /// How many must not be called: those whose `on_dnc_list` is true, the two below included.
+    /// How many numbers must not be called (`on_dnc_list` is true). Includes `total_unknown` and `total_errors`.
     total_on_list: usize,
-    /// How many of them are UNKNOWN.
+    /// How many numbers are UNKNOWN.
     total_unknown: usize,
-    /// How many of them are no phone numbers.
+    /// How many inputs are not valid phone numbers.
     total_errors: usize,
-    /// The revision of the catalog by which all of them were judged.
+    /// The catalog revision used to evaluate all of the numbers.
     revision: u64,
     checked_at: Timestamp,
     #[serde(skip_serializing_if = "str::is_empty")]

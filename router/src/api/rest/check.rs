@@ -28,70 +28,70 @@ pub const VERDICT: &str = "dnc-verdict";
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct CheckParams {
-    /// The caller's id of the call; comes back, and stands in traces and in the audit log.
+    /// Your ID for the call. It is returned in the response and recorded in traces and the audit log.
     #[serde(default)]
     #[param(max_length = 128)]
     call_id: String,
-    /// Who asks, for traces and the audit log.
+    /// The person or system making the check, for traces and the audit log.
     #[serde(default)]
     #[param(max_length = 128)]
     checked_by: String,
-    /// For which brand; without it, suppressions for any brand hold.
+    /// The brand that the call is for. If omitted, opt-outs for every brand apply.
     #[serde(default)]
     #[param(max_length = 128)]
     brand: String,
-    /// Of which campaign; without it, suppressions of any campaign hold.
+    /// The campaign that the call is for. If omitted, opt-outs for every campaign apply.
     #[serde(default)]
     #[param(max_length = 128)]
     campaign: String,
 }
 
-/// Body of a check.
+/// A request to check one number.
 #[derive(Deserialize, ToSchema)]
 #[schema(as = Check)]
 #[serde(deny_unknown_fields)]
 pub struct CheckBody {
     #[schema(value_type = PhoneText)]
     phone_number: String,
-    /// The caller's id of the call; comes back, and stands in traces and in the audit log.
+    /// Your ID for the call. It is returned in the response and recorded in traces and the audit log.
     #[serde(default)]
     #[schema(max_length = 128)]
     call_id: String,
-    /// Who asks, for traces and the audit log.
+    /// The person or system making the check, for traces and the audit log.
     #[serde(default)]
     #[schema(max_length = 128)]
     checked_by: String,
-    /// For which brand; without it, suppressions for any brand hold.
+    /// The brand that the call is for. If omitted, opt-outs for every brand apply.
     #[serde(default)]
     #[schema(max_length = 128)]
     brand: String,
-    /// Of which campaign; without it, suppressions of any campaign hold.
+    /// The campaign that the call is for. If omitted, opt-outs for every campaign apply.
     #[serde(default)]
     #[schema(max_length = 128)]
     campaign: String,
 }
 
-/// Body of a bulk check.
+/// A request to check many numbers.
 #[derive(Deserialize, ToSchema)]
 #[schema(as = BulkCheck)]
 #[serde(deny_unknown_fields)]
 pub struct BulkBody {
-    /// The numbers. What is none gets its own error, and the rest is answered.
+    /// The phone numbers. An invalid number gets its own error, and the others are still checked.
     #[schema(min_items = 1, example = json!(["+12015550100"]))]
     phone_numbers: Vec<String>,
-    /// The caller's id of the call; comes back, and stands in traces and in the audit log.
+    /// Your ID for the call. It is returned in the response and recorded in traces and the audit log.
     #[serde(default)]
     #[schema(max_length = 128)]
     call_id: String,
-    /// Who asks, for traces and the audit log.
+    /// The person or system making the check, for traces and the audit log.
     #[serde(default)]
     #[schema(max_length = 128)]
     checked_by: String,
-    /// For which brand; without it, suppressions for any brand hold.
+    /// The brand that the call is for. If omitted, opt-outs for every brand apply.
     #[serde(default)]
     #[schema(max_length = 128)]
     brand: String,
-    /// Of which campaign; without it, suppressions of any campaign hold.
+    /// The campaign that the call is for. If omitted, opt-outs for every campaign apply.
     #[serde(default)]
     #[schema(max_length = 128)]
     campaign: String,
@@ -113,13 +113,13 @@ pub fn bodiless_routes() -> OpenApiRouter<State> {
     OpenApiRouter::new().routes(routes!(one_by_path)).routes(routes!(pass))
 }
 
-/// Checks one number, named in the path.
+/// Checks the number in the path.
 #[utoipa::path(
     get,
     path = "/api/v1/dnc/check/{phone}",
     operation_id = "check_by_path",
     tag = "check",
-    params(("phone" = PhoneText, Path, description = "The number."), CheckParams, TenantHeader),
+    params(("phone" = PhoneText, Path, description = "The phone number."), CheckParams, TenantHeader),
     responses((status = 200, description = "The verdict.", body = CheckAnswer<'static>))
 )]
 async fn one_by_path(
@@ -151,7 +151,7 @@ async fn one(Extension(ticket): Extension<Ticket>, Body(body): Body<CheckBody>) 
     check(context, &phone_number, "#/phone_number").await
 }
 
-/// Checks many numbers, all by one revision of the catalog.
+/// Checks (scrubs) many numbers, all against the same catalog revision.
 #[utoipa::path(
     post,
     path = "/api/v1/dnc/check/bulk",
@@ -168,18 +168,20 @@ async fn many(Extension(ticket): Extension<Ticket>, Body(body): Body<BulkBody>) 
     Ok(json(bulk::write(&result.map_err(Problem::in_body)?, &phone_numbers, context.call_id())))
 }
 
-/// Whether a call may pass: 204 and nothing else is yes.
+/// Allows or denies a call. Only a 204 response allows it.
 ///
-/// It may if its number is CLEAR, or would be but for registries that are being rolled out. The header `dnc-verdict` says what a check says.
+/// A call is allowed if its number is CLEAR, or would be CLEAR except for registries that are still being rolled out.
+/// The `dnc-verdict` header has the verdict that a check would return.
 #[utoipa::path(
     get,
     path = "/api/v1/dnc/gate/{phone}",
     operation_id = "pass_gate",
     tag = "gate",
-    params(("phone" = PhoneText, Path, description = "The number."), CheckParams, TenantHeader),
+    params(("phone" = PhoneText, Path, description = "The phone number."), CheckParams, TenantHeader),
     responses(
-        (status = 204, description = "The call may be made."),
-        (status = 403, description = "It may not: the number is LISTED, UNKNOWN or none. Or the API key does not allow this."),
+        (status = 204, description = "The call is allowed."),
+        (status = 403, description = "The call is denied because the number is LISTED, UNKNOWN or invalid, or the API \
+            key lacks permission."),
     )
 )]
 async fn pass(

@@ -64,7 +64,7 @@ async fn claimed(state: &State, request: Request) -> Result<(Request, Option<Cla
     let is_opt_out = parts.method == Method::POST && OPT_OUTS.contains(&path);
     let goes_on = by_operator || is_opt_out;
     // The frame has read it, within its limit.
-    let body = to_bytes(body, usize::MAX).await.map_err(|_| Problem::malformed("the body could not be read"))?;
+    let body = to_bytes(body, usize::MAX).await.map_err(|_| Problem::malformed("failed to read the request body"))?;
 
     let known = state.cluster.known();
     if !can_answer(&known.catalog) {

@@ -22,13 +22,13 @@ use crate::api::state::State;
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct WhyParams {
-    /// A number, for its shard.
+    /// Explain the shard that stores this phone number.
     #[param(value_type = Option<PhoneText>, nullable = false)]
     phone_number: Option<String>,
-    /// A shard.
+    /// Explain this shard.
     #[param(nullable = false)]
     shard: Option<u32>,
-    /// A node.
+    /// Explain this node.
     #[param(nullable = false)]
     node: Option<u64>,
 }
@@ -43,17 +43,17 @@ pub fn keyed_routes() -> OpenApiRouter<State> {
     OpenApiRouter::new().routes(routes!(drain))
 }
 
-/// Has a node give its replicas and leaderships away. Refused at once if they have nowhere to go.
+/// Moves all replicas and leaderships off a node. Rejected immediately if no other node can take them.
 #[utoipa::path(
     post,
     path = "/api/v1/cluster/nodes/{id}/drain",
     operation_id = "drain_node",
     tag = "cluster",
-    params(("id" = u64, Path, description = "The node."), KeyHeader),
+    params(("id" = u64, Path, description = "The node ID."), KeyHeader),
     request_body = Option<v1::ApplyPlanRequest>,
     responses(
-        (status = 202, description = "The plan is carried out.", body = v1::PlanStarted),
-        (status = 404, description = "There is no such node.")
+        (status = 202, description = "The plan is in progress.", body = v1::PlanStarted),
+        (status = 404, description = "Node not found.")
     )
 )]
 pub async fn drain(
@@ -62,13 +62,13 @@ pub async fn drain(
     id: WriteId,
     OptionalBody(asked): OptionalBody<v1::ApplyPlanRequest>,
 ) -> Result<(StatusCode, Json<v1::PlanStarted>), Problem> {
-    let node = node.parse().map_err(|_| Problem::field("id", &Invalid::new("id", "the number of a node")))?;
+    let node = node.parse().map_err(|_| Problem::field("id", &Invalid::new("id", "must be a numeric node ID")))?;
     let request_id = id.named(&asked.request_id).map_err(Problem::in_body)?;
     let started = call.drain_node(v1::DrainNodeRequest { node, throttle: asked.throttle, request_id }).await;
     Ok((StatusCode::ACCEPTED, Json(started.map_err(|why| body_problem(why, &[]))?)))
 }
 
-/// Explains what a shard, a node or the shard of a number is doing, and what to do about it.
+/// Explains the state of a shard, a node or a phone number's shard, and what to do about it.
 #[utoipa::path(
     get,
     path = "/api/v1/cluster/why",
@@ -76,8 +76,8 @@ pub async fn drain(
     tag = "cluster",
     params(WhyParams),
     responses(
-        (status = 200, description = "What it is doing.", body = v1::Explanation),
-        (status = 404, description = "There is no such shard or node.")
+        (status = 200, description = "The explanation.", body = v1::Explanation),
+        (status = 404, description = "Shard or node not found.")
     )
 )]
 pub async fn why(call: Call, Params(params): Params<WhyParams>) -> Result<Json<v1::Explanation>, Problem> {
@@ -85,7 +85,7 @@ pub async fn why(call: Call, Params(params): Params<WhyParams>) -> Result<Json<v
         (Some(number), None, None) => What::PhoneNumber(number),
         (None, Some(shard), None) => What::Shard(shard),
         (None, None, Some(node)) => What::Node(node),
-        _ => return Err(Problem::malformed("one of phone_number, shard and node is needed")),
+        _ => return Err(Problem::malformed("specify exactly one of phone_number, shard and node")),
     };
     call.explain(v1::ExplainRequest { what: Some(what) }).await.map(Json).map_err(|why| match why.0.invalid() {
         Some(invalid) if invalid.field == "phone_number" => Problem::not_a_number("phone_number", &invalid.detail),

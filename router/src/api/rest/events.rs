@@ -40,26 +40,31 @@ fn read(query: &str) -> Option<v1::SubscribeRequest> {
     Some(v1::SubscribeRequest { filter: Some(filter), cursor })
 }
 
-/// Events, as server-sent events.
+/// Streams events as server-sent events (SSE).
 ///
-/// Each is a CloudEvent, and its `id` line is its cursor: a browser that comes back with `Last-Event-ID` misses nothing.
+/// Each event is a CloudEvent, and its `id` line is its cursor. A browser that reconnects with `Last-Event-ID` resumes
+/// where it left off.
 #[utoipa::path(
     get,
     path = "/api/v1/dnc/events",
     operation_id = "subscribe_events",
     tag = "event",
     params(
-        ("event_types" = Option<Vec<String>>, Query, description = "Such as `dnc.number.suppressed`. Without any: all but checks."),
-        ("phone_patterns" = Option<Vec<String>>, Query, description = "Regular expressions for the number in E.164."),
+        ("event_types" = Option<Vec<String>>, Query, description = "Event types, such as `dnc.number.suppressed`. \
+            Default: all except check events."),
+        ("phone_patterns" = Option<Vec<String>>, Query, description = "Regular expressions that match the phone \
+            number in E.164 format."),
         ("providers" = Option<Vec<String>>, Query, description = "Registries, by name or type."),
         ("severities" = Option<Vec<String>>, Query, description = "`LOW`, `MEDIUM`, `HIGH` or `CRITICAL`."),
-        ("cursor" = Option<String>, Query, description = "That of the last event that was dealt with. Without it the stream begins now."),
-        ("Last-Event-ID" = Option<String>, Header, description = "The same, and counts before it."),
+        ("cursor" = Option<String>, Query, description = "The cursor of the last event that you processed. If \
+            omitted, the stream starts with new events."),
+        ("Last-Event-ID" = Option<String>, Header, description = "Same as `cursor`, and takes precedence over it."),
         TenantHeader,
     ),
     responses(
-        (status = 200, description = "The stream.", body = String, content_type = "text/event-stream"),
-        (status = 409, description = "The cursor is of another cluster, or not all members of this one know events yet."),
+        (status = 200, description = "The event stream.", body = String, content_type = "text/event-stream"),
+        (status = 409, description = "The cursor is from another cluster, or not all cluster members support events \
+            yet."),
     )
 )]
 async fn subscribe(
@@ -69,7 +74,9 @@ async fn subscribe(
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     let mut asked = read(&query.unwrap_or_default()).ok_or_else(|| {
-        Problem::malformed("the parameters are event_types, phone_patterns, providers, severities and cursor")
+        Problem::malformed(
+            "unknown query parameter; expected event_types, phone_patterns, providers, severities or cursor",
+        )
     })?;
     if let Some(last) = headers.get("last-event-id").filter(|last| !last.is_empty()) {
         asked.cursor = String::from_utf8_lossy(last.as_bytes()).into();

@@ -28,7 +28,7 @@ impl FromRequestParts<State> for PathValues {
     async fn from_request_parts(parts: &mut Parts, state: &State) -> Result<Self, Problem> {
         Path::from_request_parts(parts, state).await.map(|Path(values)| Self(values)).map_err(|why| {
             let what = if why.body_text().contains("`phone`") { "number" } else { "name" };
-            Problem::malformed(format!("the {what} in the path is not UTF-8"))
+            Problem::malformed(format!("the {what} in the path is not valid UTF-8"))
         })
     }
 }

@@ -40,71 +40,71 @@ pub fn routes() -> OpenApiRouter<State> {
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct ImportParams {
-    /// Where they are loaded into.
+    /// The registry to import into.
     #[param(value_type = NameText)]
     registry: String,
-    /// The name of the file that the body is, which it needs; the files of a form bring theirs along.
+    /// The file name. Required if the body is a single file; files in a multipart form have their own names.
     #[serde(default)]
     #[param(max_length = 255)]
     file_name: String,
-    /// The day of the lists, where they do not say an older one.
+    /// The list date. If a file specifies an older date, that date is used.
     #[serde(default)]
     #[param(format = Date)]
     list_date: String,
-    /// What they cover, where they do not say it, with commas between.
+    /// Comma-separated area codes that the files cover, if the files do not specify them.
     #[serde(default)]
     #[param(value_type = Vec<AreaText>, style = Form, explode = false, max_items = 2000)]
     covers: String,
-    /// They are all there is; not together with `covers`.
+    /// The files are the complete list, covering all area codes. Cannot be combined with `covers`.
     #[serde(default)]
     everywhere: bool,
-    /// Whatever speaks against it: an older list, a gap between change lists, too many numbers that go or come, an area without
-    /// a number.
+    /// Activate the list even if it fails a safety check: older than the active list, missing change lists, too many
+    /// additions or removals, or an empty area code.
     #[serde(default)]
     force: bool,
-    /// Add the numbers to what is there, and take none off. For partner, litigation and wireless lists only.
+    /// Add the numbers to the current list without removing any. For partner, litigation and wireless lists only.
     #[serde(default)]
     add: bool,
-    /// Take the numbers off a litigation list to which they were added with `add`.
+    /// Remove numbers that were added to a litigation list with `add`.
     #[serde(default)]
     remove: bool,
-    /// A federal or state file has the same bytes as an earlier one, and is current as of `list_date`.
+    /// Confirm that a federal or state file that is identical to an earlier one is current as of `list_date`.
     #[serde(default)]
     confirm_unchanged: bool,
-    /// Read and compare only.
+    /// Parse and compare the files without changing anything.
     #[serde(default)]
     dry_run: bool,
-    /// Lines to put up with that cannot be read.
+    /// The maximum number of invalid lines to tolerate.
     #[serde(default)]
     #[param(maximum = 4_294_967_295_u64)]
     max_bad_lines: u32,
-    /// How they are read, where that is not what the registry's settings say, or what they are found to be.
+    /// The file format. Overrides the registry's setting and automatic detection.
     #[serde(default)]
     #[param(pattern = "^(ftc_flat|digits|xml|csv|vcard|change|mapped)?$")]
     format: String,
-    /// Which columns hold what, as the JSON of a registry's `reading.mapping`; goes with the format `mapped` alone.
+    /// The column mapping, in the same JSON form as a registry's `reading.mapping`. Only for the `mapped` format.
     #[serde(default)]
     #[param(format = "mapping", max_length = 16384)]
     mapping: String,
-    /// The column that holds the number, or several with commas between them.
+    /// The column that contains the phone number, or several columns separated by commas.
     #[serde(default)]
     #[param(max_length = 256)]
     csv_column: String,
-    /// The calling code of numbers that come without one; with 0, the registry's.
+    /// The country calling code for numbers that have none. 0 uses the registry's setting.
     #[serde(default)]
     #[param(maximum = 999)]
     default_country: u32,
-    /// How many digits a national number of that country has; with 0, as many as usual.
+    /// The number of digits in that country's national numbers. 0 uses the default.
     #[serde(default)]
     #[param(maximum = 14)]
     national_digits: u32,
-    /// Give back the lines that cannot be read, to be mended and sent again. A load that they refuse gives them with
-    /// `dry_run` and a `max_bad_lines` as large as may be.
+    /// Return the invalid lines, so that you can fix and resend them. If they cause the import to fail, get them with
+    /// `dry_run` and the largest `max_bad_lines`.
     #[serde(default)]
     rejects: bool,
 }
 
-/// Files of a form. How its fields are named does not matter.
+/// The files of a multipart form. Field names are ignored.
 #[derive(ToSchema)]
 #[schema(as = ImportForm)]
 #[expect(dead_code, reason = "describes what `send_form` reads")]
@@ -124,9 +124,9 @@ enum Stopped {
     Broken(String),
 }
 
-/// Loads lists into a registry; the new version answers checks once all shards have it.
+/// Imports list files into a registry. The new version becomes active once all shards have it.
 ///
-/// The body is one file, or a form with several. They can be packed with ZIP.
+/// The body is one file, or a multipart form with several. Files can be ZIP archives.
 #[utoipa::path(
     post,
     path = "/api/v1/dnc/import",
@@ -138,9 +138,10 @@ enum Stopped {
         (ImportForm = "multipart/form-data"),
     )),
     responses(
-        (status = 200, description = "What was loaded, or would be.", body = v1::ImportResult),
-        (status = 404, description = "There is no such registry."),
-        (status = 409, description = "The lists do not fit what the registry holds, or something speaks against them: `objections` say what, and what to do."),
+        (status = 200, description = "The result of the import or dry run.", body = v1::ImportResult),
+        (status = 404, description = "Registry not found."),
+        (status = 409, description = "The files conflict with the registry's content or fail a safety check. \
+            `objections` explains why and what to do."),
     )
 )]
 pub async fn import(
@@ -152,10 +153,14 @@ pub async fn import(
     let header = params.header(if form { 0 } else { content_length(request.headers()) });
     let name = params.file_name;
     if !form && name.is_empty() {
-        return Err(Problem::malformed("file_name names the file that the body is: it says what the list covers"));
+        return Err(Problem::malformed(
+            "file_name is required when the body is a single file, because the name can determine the list's coverage",
+        ));
     }
     let form = match form {
-        true => Ok(Multipart::from_request(request, &()).await.map_err(|_| Problem::malformed("not a form"))?),
+        true => Ok(Multipart::from_request(request, &())
+            .await
+            .map_err(|_| Problem::malformed("the body is not a valid multipart form"))?),
         false => Err(request.into_body()),
     };
     let slot = state.imports.slot().map_err(|why| Problem::of(&why))?;
@@ -191,7 +196,7 @@ async fn send_body(parts: &Sender, header: v1::ImportHeader, name: String, body:
     put(parts, Part::File(v1::ImportFile { name })).await?;
     let mut pieces = body.into_data_stream();
     while let Some(piece) = pieces.next().await {
-        let piece = piece.map_err(|_| Stopped::Broken("the body broke off".into()))?;
+        let piece = piece.map_err(|_| Stopped::Broken("the request body ended unexpectedly".into()))?;
         put_bytes(parts, piece).await?;
     }
     Ok(())
@@ -212,12 +217,12 @@ async fn send_form(parts: &Sender, header: v1::ImportHeader, mut form: Multipart
 fn file_name(field: &Field<'_>) -> Result<String, Stopped> {
     let named = field.file_name().map(str::to_owned);
     named.ok_or_else(|| {
-        Stopped::Broken("every field of the form is a file; what to do with them stands behind the path".into())
+        Stopped::Broken("every form field must be a file; send import options as query parameters".into())
     })
 }
 
 fn broken(_: &MultipartError) -> Stopped {
-    Stopped::Broken("the form broke off, or is none".into())
+    Stopped::Broken("the multipart form is truncated or malformed".into())
 }
 
 async fn put_bytes(parts: &Sender, mut bytes: Bytes) -> Result<(), Stopped> {

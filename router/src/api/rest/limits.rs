@@ -23,7 +23,7 @@ const CHECKS: &str = "/api/v1/dnc/check";
 
 /// A write that was cut off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("not answered in time: it may have been done; repeating the same request with its request id is safe")]
+#[error("the request timed out and may have been applied; it is safe to retry with the same request ID")]
 struct MaybeDone;
 
 impl Failure for MaybeDone {
@@ -74,6 +74,6 @@ mod tests {
         assert!(changes(&Method::DELETE, "/api/v1/dnc/internal/2015550100"));
         assert!(!changes(&Method::POST, "/api/v1/dnc/check/bulk"));
         assert!(!changes(&Method::GET, "/api/v1/dnc/registries"));
-        assert!(MaybeDone.to_string().contains("may have been done"));
+        assert!(MaybeDone.to_string().contains("may have been applied"));
     }
 }

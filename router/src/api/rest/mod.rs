@@ -90,7 +90,7 @@ pub fn router(state: State, metrics: Metrics) -> App {
         routes.merge(check::bodiless_routes()).merge(process::routes(metrics)).with_state(state.clone()),
         &options,
     )
-    .fallback(async || Problem::not_found("there is nothing under this path"))
+    .fallback(async || Problem::not_found("no endpoint has this path"))
     .method_not_allowed_fallback(async || Problem::method_not_allowed())
     .layer(middleware::from_fn_with_state(state.clone(), frame::routed));
     let app = browser::with_cors(app, &options.allowed_origins);

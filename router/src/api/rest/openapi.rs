@@ -34,27 +34,30 @@ pub const PAGE: &str = "/api/v1/docs";
 
 /// What operations are sorted by, and what each is about.
 pub const TAGS: [(&str, &str); 14] = [
-    ("check", "May this number be called?"),
-    ("gate", "Yes or no in front of each call, and how registries come into force there."),
-    ("suppression", "Opt-outs: who is not to be called."),
-    ("rule", "Patterns that list numbers without naming them."),
-    ("exemption", "Who may be called although a federal or state list names them."),
-    ("registry", "Sources of numbers, and what each holds."),
-    ("import", "Lists, loaded from files or fetched from their sources."),
-    ("tenant", "Who asks, and which lists must cover a number for them."),
-    ("key", "API keys: who may call, and what they may do."),
-    ("report", "What was checked and found."),
-    ("audit", "Records of checks, changes and calls, and their proofs."),
-    ("event", "What happens, for subscribers and webhooks; and STOP messages that come in."),
-    ("cluster", "How the cluster stands, and which replicas move where. For operators."),
-    ("process", "This router: life, readiness, metrics."),
+    ("check", "Check phone numbers against the Do Not Call (DNC) lists."),
+    ("gate", "Allow or deny each call, and roll out the enforcement of registries gradually."),
+    ("suppression", "Opt-outs: the internal DNC list."),
+    ("rule", "Patterns that block every matching number."),
+    (
+        "exemption",
+        "Established business relationships (EBR) and written consents that override a federal or state listing.",
+    ),
+    ("registry", "Sources of listed numbers, with their settings and list versions."),
+    ("import", "Import list files, or sync lists from their sources."),
+    ("tenant", "Companies that check numbers, with their list subscriptions and required coverage."),
+    ("key", "API keys and their permissions."),
+    ("report", "Compliance reports and statistics."),
+    ("audit", "The audit log: records of checks, changes and calls, and their proofs."),
+    ("event", "Event streams, outbound webhooks and inbound STOP messages."),
+    ("cluster", "Cluster status, replica moves and backups. For operators."),
+    ("process", "This router's liveness, readiness and metrics."),
 ];
 
-const ABOUT: &str = "Only `CLEAR` may be called. Where callers need an API key, it is sent as \
-    `authorization: Bearer dnck_...` or as `x-api-key`. Whatever goes wrong is answered as \
-    `application/problem+json` (RFC 9457); its `code` does not change and is for programs. A request \
-    that was answered with 408, 429 or 503, or not at all, may be repeated; a write that takes an \
-    `Idempotency-Key` is done once for each. An empty parameter is as one that is left out.";
+const ABOUT: &str = "Call a number only if its verdict is `CLEAR`. If the cluster requires an API key, send it as \
+    `authorization: Bearer dnck_...` or in `x-api-key`. Errors are returned as `application/problem+json` (RFC 9457), \
+    with a stable, machine-readable `code`. You can retry a request that returned 408, 429 or 503, or got no \
+    response. A write that accepts an `Idempotency-Key` is applied once per key. An empty parameter is treated as \
+    omitted.";
 
 /// Splits the routes into what serves them and what describes them, completed.
 pub fn split(routes: OpenApiRouter, options: &Options) -> Router {
@@ -82,7 +85,7 @@ async fn page() -> Response {
 /// Completes what the handlers say of themselves: what holds for all of them, and this router's limits.
 pub fn document(mut described: OpenApi, options: &Options) -> OpenApi {
     described.info = InfoBuilder::new()
-        .title("Do-Not-Call checks")
+        .title("Do Not Call API")
         .version(env!("CARGO_PKG_VERSION"))
         .description(Some(ABOUT))
         .license(Some(LicenseBuilder::new().name("Apache-2.0").identifier(Some("Apache-2.0")).build()))
@@ -137,27 +140,27 @@ fn errors(operation: &Operation) -> Vec<(&'static str, &'static str)> {
         })
     };
     let mut errors = vec![
-        ("400", "The request is malformed, or a value in it is not valid."),
-        ("401", "There is no API key with the request, or none that is good. Only where keys are required."),
+        ("400", "The request is malformed or contains an invalid value."),
+        ("401", "The API key is missing or invalid. Returned only if authentication is required."),
         (
             "403",
-            "The API key does not allow this, and the answer names the permission that lacks; or a page of another site wants it.",
+            "The API key lacks a permission, which the response names, or the request is from a disallowed origin.",
         ),
-        ("408", "The request was not complete in time, or not answered. It can be repeated."),
-        ("429", "Too much at once."),
-        ("500", "A fault of the cluster."),
-        ("503", "It could not be done now, or it is not known whether it was. The same request can be repeated."),
+        ("408", "The request timed out. It can be retried."),
+        ("429", "A rate or concurrency limit was exceeded. Retry later."),
+        ("500", "Internal error."),
+        ("503", "The service is temporarily unavailable, or the outcome is unknown. The same request can be retried."),
     ];
     if header(TENANT_KEY) {
-        errors.push(("404", "There is no such tenant, or nothing of this name."));
+        errors.push(("404", "Tenant or resource not found."));
     }
     if header("Idempotency-Key") {
-        errors.push(("409", "It is not possible as things are, or exists already and is another one."));
-        errors.push(("422", "The `Idempotency-Key` was sent before with another body or other parameters."));
+        errors.push(("409", "The request conflicts with the current state or with an existing resource."));
+        errors.push(("422", "The `Idempotency-Key` was already used with a different body or parameters."));
     }
     if operation.request_body.is_some() {
         errors.push(("413", "The body is too large."));
-        errors.push(("415", "The body is of another media type."));
+        errors.push(("415", "The body has an unsupported media type."));
     }
     errors
 }
@@ -168,7 +171,7 @@ fn complete_response(status: &str, response: &mut Described) {
         header.description = Some(about.into());
         RefOr::T(header)
     };
-    response.headers.insert(REQUEST_ID_KEY.into(), text("The id of the request."));
+    response.headers.insert(REQUEST_ID_KEY.into(), text("The request ID."));
     if !status.starts_with(['4', '5']) {
         return;
     }
@@ -176,7 +179,7 @@ fn complete_response(status: &str, response: &mut Described) {
         for (name, unit) in [("Retry-After", "seconds"), (RETRY_AFTER_MS, "milliseconds")] {
             let time = ObjectBuilder::new().schema_type(SchemaType::Type(Type::Integer)).minimum(Some(0)).build();
             let mut header = Header::new(time);
-            header.description = Some(format!("When it is worth trying again, in {unit}."));
+            header.description = Some(format!("How long to wait before retrying, in {unit}."));
             response.headers.insert(name.into(), RefOr::T(header));
         }
     }
@@ -190,8 +193,8 @@ fn request_id() -> Parameter {
         .parameter_in(ParameterIn::Header)
         .required(Required::False)
         .description(Some(
-            "Names the request in logs and traces, and comes back: 1 to 128 visible ASCII characters. \
-             Anything else is replaced by a new id.",
+            "Identifies the request in logs and traces, and is returned in the response. A value that is not 1 to 128 \
+             visible ASCII characters is replaced with a generated ID.",
         ))
         .schema(Some(ObjectBuilder::new().schema_type(SchemaType::Type(Type::String)).build()))
         .build()

@@ -29,41 +29,41 @@ const PHONE_NUMBER: &str = "phone_number";
 /// How long to wait before trying again, where nobody knows better.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// An error: RFC 9457, with a code for programs and the id of the request.
+/// An error (RFC 9457), with a machine-readable code and the request ID.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct Problem {
-    /// The kind of problem, as a URI: `urn:dnc:problem:` and the code.
+    /// The problem type, as a URI: `urn:dnc:problem:` followed by the code.
     r#type: String,
-    /// The kind of problem, for people.
+    /// A human-readable summary of the problem type.
     title: &'static str,
-    /// The HTTP status, again.
+    /// The HTTP status code.
     #[schema(value_type = u16, minimum = 400, maximum = 599)]
     #[serde(serialize_with = "number")]
     status: StatusCode,
-    /// What is wrong with this request. Never repeats a phone number.
+    /// What is wrong with this request. Never contains a phone number.
     detail: String,
     code: Code,
-    /// The id of the request, which is also in the header `x-request-id`.
+    /// The request ID, also returned in the `x-request-id` header.
     request_id: String,
-    /// What is wrong where, as far as it lies in single parts of the request.
+    /// Errors in individual fields, parameters or headers.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     errors: Vec<Fault>,
     /// When it is worth trying again.
     #[serde(skip)]
     #[schema(ignore)]
     retry_after: Option<Duration>,
-    /// What more there is to say of an import that failed.
+    /// Details of a failed import.
     #[serde(flatten, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = v1::ImportFailure)]
     import: Option<Box<v1::ImportFailure>>,
 }
 
-/// One part of a request that is wrong.
+/// An error in one field, parameter or header.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 struct Fault {
-    /// Where in the body it lies (RFC 6901, as a URI fragment), or the name of a parameter or header.
+    /// A JSON Pointer into the body (RFC 6901, as a URI fragment), or the name of a parameter or header.
     pointer: String,
-    /// What is wrong with it.
+    /// What is wrong with the value.
     detail: String,
 }
 
@@ -175,7 +175,8 @@ impl Problem {
 
     /// A page of a site that nobody named wants to change something.
     pub fn foreign_page() -> Self {
-        let why = "a page of another site cannot change anything here or follow events, unless the router's setting `allowed_origins` names that site";
+        let why = "cross-origin writes and event subscriptions are not allowed unless the origin is listed in the \
+            router setting `allowed_origins`";
         Self::new(Code::ForeignPage, why)
     }
 
@@ -191,18 +192,18 @@ impl Problem {
 
     /// The body is packed.
     pub fn packed_body() -> Self {
-        Self::new(Code::WrongMediaType, "the body must be sent as it is, without a Content-Encoding")
+        Self::new(Code::WrongMediaType, "the body must be sent uncompressed, without a Content-Encoding")
     }
 
     /// The path exists, but not for this method.
     pub fn method_not_allowed() -> Self {
-        Self::new(Code::WrongMethod, "this path takes other methods; the Allow header names them")
+        Self::new(Code::WrongMethod, "this path does not support the method; see the Allow header")
     }
 
     /// The key stands for another request.
     pub fn key_taken() -> Self {
-        let why =
-            "this Idempotency-Key was sent before with another body or other parameters; a new request needs a new key";
+        let why = "this Idempotency-Key was already used with a different body or parameters; use a new key for a new \
+            request";
         Self::new(Code::KeyTaken, why)
     }
 
@@ -210,18 +211,18 @@ impl Problem {
     pub fn no_claim() -> Self {
         Self::new(
             Code::Unavailable,
-            "what the Idempotency-Key stands for was not confirmed in time; nothing was changed, try again",
+            "the Idempotency-Key could not be reserved in time; nothing was changed, so it is safe to retry",
         )
     }
 
     /// The request was not complete in time, or not answered.
     pub fn too_slow() -> Self {
-        Self::new(Code::TooSlow, "the request took too long")
+        Self::new(Code::TooSlow, "the request timed out")
     }
 
     /// This router cannot answer yet.
     pub fn not_ready() -> Self {
-        Self::new(Code::NotReady, "the catalog is not known yet, or the shards are not placed")
+        Self::new(Code::NotReady, "this router has not loaded the catalog yet, or the shards are not placed yet")
     }
 
     /// This router does not answer any more: the cluster has gone on without its release.
@@ -242,7 +243,7 @@ impl Problem {
             StatusCode::SERVICE_UNAVAILABLE => Code::Unavailable,
             _ => Code::Fault,
         };
-        Self::new(code, "the request could not be answered")
+        Self::new(code, "the request could not be processed")
     }
 
     fn write(mut self, request_id: &str, headers: &mut HeaderMap) -> Body {

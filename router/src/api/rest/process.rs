@@ -21,27 +21,27 @@ pub fn routes(metrics: Metrics) -> OpenApiRouter<State> {
         .layer(Extension(metrics))
 }
 
-/// Whether this process lives.
+/// Liveness probe.
 #[utoipa::path(
     get,
     path = "/healthz",
     operation_id = "live",
     tag = "process",
-    responses((status = 200, description = "It does.", body = String, content_type = "text/plain"))
+    responses((status = 200, description = "The process is running.", body = String, content_type = "text/plain"))
 )]
 async fn live() -> &'static str {
     "ok\n"
 }
 
-/// Whether this router can answer checks.
+/// Readiness probe: whether this router can serve checks.
 #[utoipa::path(
     get,
     path = "/readyz",
     operation_id = "ready",
     tag = "process",
     responses(
-        (status = 200, description = "It can.", body = String, content_type = "text/plain"),
-        (status = 503, description = "Not yet."),
+        (status = 200, description = "The router is ready.", body = String, content_type = "text/plain"),
+        (status = 503, description = "The router is not ready."),
     )
 )]
 async fn ready(Shared(state): Shared<State>) -> Result<&'static str, Problem> {
@@ -53,13 +53,13 @@ async fn ready(Shared(state): Shared<State>) -> Result<&'static str, Problem> {
     }
 }
 
-/// The process's metrics, in Prometheus' text form.
+/// Returns this process's metrics in the Prometheus text format.
 #[utoipa::path(
     get,
     path = "/metrics",
     operation_id = "read_metrics",
     tag = "process",
-    responses((status = 200, description = "All of them.", body = String, content_type = "text/plain"))
+    responses((status = 200, description = "The metrics.", body = String, content_type = "text/plain"))
 )]
 async fn tell_metrics(Extension(metrics): Extension<Metrics>) -> Response {
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], metrics()).into_response()

@@ -69,7 +69,7 @@ async fn bytes(request: Request) -> Result<Bytes, Problem> {
     if request.headers().get(header::CONTENT_ENCODING).is_some_and(|coding| coding != "identity") {
         return Err(Problem::packed_body());
     }
-    Bytes::from_request(request, &()).await.map_err(|_| Problem::malformed("the body could not be read"))
+    Bytes::from_request(request, &()).await.map_err(|_| Problem::malformed("failed to read the request body"))
 }
 
 impl<T: DeserializeOwned> Params<T> {
@@ -77,7 +77,7 @@ impl<T: DeserializeOwned> Params<T> {
     #[expect(clippy::result_large_err, reason = "a Problem is returned once per request")]
     pub fn parse(uri: &Uri) -> Result<Self, Problem> {
         let read = Query::try_from_uri(uri).map(|Query(params)| Self(params));
-        read.map_err(|_| Problem::malformed("a parameter is missing, unknown, repeated or of another type"))
+        read.map_err(|_| Problem::malformed("a query parameter is missing, unknown, repeated or of the wrong type"))
     }
 }
 
@@ -94,7 +94,7 @@ impl<S: Send + Sync> FromRequestParts<S> for PhonePath {
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Problem> {
         let read: Result<Path<String>, PathRejection> = Path::from_request_parts(parts, state).await;
-        read.map(|Path(phone)| Self(phone)).map_err(|_| Problem::malformed("the number in the path is not UTF-8"))
+        read.map(|Path(phone)| Self(phone)).map_err(|_| Problem::malformed("the number in the path is not valid UTF-8"))
     }
 }
 
@@ -103,7 +103,7 @@ impl<S: Send + Sync> FromRequestParts<S> for NamePath {
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Problem> {
         let read: Result<Path<String>, PathRejection> = Path::from_request_parts(parts, state).await;
-        read.map(|Path(name)| Self(name)).map_err(|_| Problem::malformed("the name in the path is not UTF-8"))
+        read.map(|Path(name)| Self(name)).map_err(|_| Problem::malformed("the name in the path is not valid UTF-8"))
     }
 }
 
@@ -144,7 +144,7 @@ fn explain(why: &serde_json::Error) -> Problem {
     let (line, column) = (why.line(), why.column());
     match why.classify() {
         Category::Syntax | Category::Eof | Category::Io => {
-            Problem::malformed(format!("not JSON at line {line} column {column}"))
+            Problem::malformed(format!("invalid JSON at line {line} column {column}"))
         }
         Category::Data => {
             let text = why.to_string();
@@ -154,7 +154,7 @@ fn explain(why: &serde_json::Error) -> Problem {
                 // A field's name is the caller's text too.
                 shortened(masked(&text, None).into_owned())
             } else {
-                format!("a value of another type than expected at line {line} column {column}")
+                format!("a value has the wrong type at line {line} column {column}")
             })
         }
     }

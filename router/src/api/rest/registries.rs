@@ -28,7 +28,7 @@ pub fn routes() -> OpenApiRouter<State> {
     OpenApiRouter::new().routes(routes!(create)).routes(routes!(patch, put)).routes(routes!(versions))
 }
 
-/// The versions of a registry, newest first.
+/// Lists the versions of a registry, newest first.
 #[utoipa::path(
     get,
     path = "/api/v1/dnc/registries/{id}/versions",
@@ -36,8 +36,8 @@ pub fn routes() -> OpenApiRouter<State> {
     tag = "registry",
     params(RegistryPath),
     responses(
-        (status = 200, description = "All of them.", body = Versions),
-        (status = 404, description = "There is no such registry."),
+        (status = 200, description = "The versions.", body = Versions),
+        (status = 404, description = "Registry not found."),
     )
 )]
 pub async fn versions(call: Call, NamePath(named): NamePath) -> Result<Json<Versions>, Problem> {
@@ -46,7 +46,7 @@ pub async fn versions(call: Call, NamePath(named): NamePath) -> Result<Json<Vers
     Ok(Json(Versions { registry: name, versions }))
 }
 
-/// Makes a registry. Doing it again finds the one that was made.
+/// Creates a registry. Retrying the same request returns the existing registry.
 #[utoipa::path(
     post,
     path = "/api/v1/dnc/registries",
@@ -55,7 +55,8 @@ pub async fn versions(call: Call, NamePath(named): NamePath) -> Result<Json<Vers
     request_body = NewRegistry,
     responses(
         (status = 201, description = "The registry.", body = v1::Registry),
-        (status = 409, description = "The name is taken by another one, there are too many, or no key can be stored."),
+        (status = 409, description = "A different registry has this name, the registry limit is reached, or the \
+            provider's API key cannot be stored."),
     )
 )]
 pub async fn create(call: Call, Body(body): Body<RegistryBody>) -> Result<(StatusCode, Json<v1::Registry>), Problem> {
@@ -63,7 +64,7 @@ pub async fn create(call: Call, Body(body): Body<RegistryBody>) -> Result<(Statu
     Ok((StatusCode::CREATED, Json(call.create_registry(request).await.map_err(|why| body_problem(why, &[]))?)))
 }
 
-/// Changes settings of a registry; those that are not given stay as they are.
+/// Updates a registry's settings. Omitted settings are unchanged.
 #[utoipa::path(
     patch,
     path = "/api/v1/dnc/registries/{id}",
@@ -72,9 +73,10 @@ pub async fn create(call: Call, Body(body): Body<RegistryBody>) -> Result<(Statu
     params(RegistryPath),
     request_body = RegistryChange,
     responses(
-        (status = 200, description = "The registry as it is now.", body = v1::Registry),
-        (status = 404, description = "There is no such registry."),
-        (status = 409, description = "It is not possible as things are, or somebody else was faster."),
+        (status = 200, description = "The updated registry.", body = v1::Registry),
+        (status = 404, description = "Registry not found."),
+        (status = 409, description = "The registry's current state does not allow this change, or it was modified \
+            concurrently."),
     )
 )]
 pub async fn patch(
@@ -85,7 +87,7 @@ pub async fn patch(
     update(&call, named, body, false).await
 }
 
-/// Replaces the settings of a registry; those that are not given become the usual ones.
+/// Replaces a registry's settings. Omitted settings are reset to their defaults.
 #[utoipa::path(
     put,
     path = "/api/v1/dnc/registries/{id}",
@@ -94,9 +96,10 @@ pub async fn patch(
     params(RegistryPath),
     request_body = RegistryChange,
     responses(
-        (status = 200, description = "The registry as it is now.", body = v1::Registry),
-        (status = 404, description = "There is no such registry."),
-        (status = 409, description = "It is not possible as things are, or somebody else was faster."),
+        (status = 200, description = "The updated registry.", body = v1::Registry),
+        (status = 404, description = "Registry not found."),
+        (status = 409, description = "The registry's current state does not allow this change, or it was modified \
+            concurrently."),
     )
 )]
 pub async fn put(

@@ -8,9 +8,9 @@ use dnc_core::failure::Invalid;
 /// A registry to be made.
 pub fn create(mut body: RegistryBody) -> Result<v1::CreateRegistryRequest, Invalid> {
     if body.edition.is_some() {
-        return Err(Invalid::new("edition", "a new registry has none yet"));
+        return Err(Invalid::new("edition", "must be omitted when creating a registry"));
     }
-    let missing = |field| Invalid::new(field, "must be given");
+    let missing = |field| Invalid::new(field, "is required");
     Ok(v1::CreateRegistryRequest {
         name: body.name.take().ok_or_else(|| missing("name"))?,
         r#type: body.r#type.take().ok_or_else(|| missing("type"))?,

@@ -21,22 +21,22 @@ use crate::api::state::State;
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct ComplianceParams {
-    /// The first day, UTC.
+    /// The first day of the period (UTC).
     #[serde(default)]
     #[param(required = true, format = Date)]
     start_date: String,
-    /// The last day; 400 days together at most.
+    /// The last day of the period. A period can be at most 400 days long.
     #[serde(default)]
     #[param(required = true, format = Date)]
     end_date: String,
-    /// All tenants together, which only the tenant `default` may ask for.
+    /// Report on all tenants combined. Only the `default` tenant can request this.
     #[serde(default)]
     all_tenants: bool,
-    /// How long the records of the audit log may be read, seconds; without it, 3. If that is too short, `audit.complete` is false.
+    /// The time limit for reading audit records, in seconds (default: 3). If it is exceeded, `audit.complete` is false.
     #[serde(default)]
     #[param(maximum = 3600)]
     audit_time_s: u32,
-    /// `html` is one page that prints well; without it, `json`.
+    /// `json` (the default), or `html` for a printable page.
     #[serde(default)]
     #[param(pattern = "^(json|html)?$")]
     format: String,
@@ -47,7 +47,7 @@ pub fn long_routes() -> OpenApiRouter<State> {
     OpenApiRouter::new().routes(routes!(compliance))
 }
 
-/// What was checked in a period, which calls had no fitting check, and how old the lists were.
+/// Returns the compliance report for a period: checks, reported calls without a valid CLEAR check, and list ages.
 #[utoipa::path(
     get,
     path = "/api/v1/dnc/reports/compliance",
@@ -56,7 +56,7 @@ pub fn long_routes() -> OpenApiRouter<State> {
     params(ComplianceParams, TenantHeader),
     responses(
         (status = 200, description = "The report.", content((v1::ComplianceReport = "application/json"), (String = "text/html"))),
-        (status = 409, description = "All tenants were asked for, by one that may not."),
+        (status = 409, description = "This tenant cannot request a report on all tenants."),
     )
 )]
 pub async fn compliance(call: Call, Params(params): Params<ComplianceParams>) -> Result<Response, Problem> {

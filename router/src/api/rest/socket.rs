@@ -76,25 +76,27 @@ pub fn headers_from_protocols(headers: &mut HeaderMap) {
     }
 }
 
-/// Events over a WebSocket.
+/// Streams events over a WebSocket.
 ///
-/// Send `{"type": "subscribe", "filters": {...}, "cursor": "..."}`, and again whenever the filters are to change. Each message that comes
-/// is a CloudEvent. Browsers offer the protocols `cloudevents.json`, `dnc.key.KEY` and `dnc.tenant.NAME` in place of headers.
+/// Send `{"type": "subscribe", "filters": {...}, "cursor": "..."}`, and send it again to change the filters. Each
+/// message that you receive is a CloudEvent. Browsers cannot set headers, so they offer the subprotocols
+/// `cloudevents.json`, `dnc.key.KEY` and `dnc.tenant.NAME` instead.
 #[utoipa::path(
     get,
     path = "/ws/dnc",
     operation_id = "connect_events",
     tag = "event",
     params(TenantHeader),
-    responses((status = 101, description = "It is a WebSocket from here on."))
+    responses((status = 101, description = "The connection is upgraded to a WebSocket."))
 )]
 async fn connect(
     call: Call,
     Tenant(tenant): Tenant,
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
 ) -> Result<Response, Problem> {
-    let upgrade = upgrade
-        .map_err(|_| Problem::malformed("this path is a WebSocket; /api/v1/dnc/events has the same over plain HTTP"))?;
+    let upgrade = upgrade.map_err(|_| {
+        Problem::malformed("this path requires a WebSocket upgrade; for plain HTTP, use /api/v1/dnc/events")
+    })?;
     let subscriber = Subscriber::new(&call, tenant, "websocket").map_err(parameter_problem)?;
     // Small buffers, for there are thousands of them; each message is written at once.
     let upgrade = upgrade
@@ -118,7 +120,7 @@ async fn answer(subscriber: &mut Subscriber, request: &[u8]) -> Message {
         Ok(Request::Unsubscribe) => Ok(subscription.unset()),
         Ok(Request::Ping) => Ok(subscription.say("dnc.stream.pong", json!({}))),
         Err(_) => {
-            let form = r#"must be such as {"type": "subscribe", "filters": {"event_types": [], "phone_patterns": [], "providers": [], "severities": []}}"#;
+            let form = r#"must be JSON such as {"type": "subscribe", "filters": {"event_types": [], "phone_patterns": [], "providers": [], "severities": []}}"#;
             Err(Invalid::new("message", form).into())
         }
     };

@@ -24,11 +24,11 @@ use crate::api::state::State;
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct ExportParams {
-    /// Without it, `csv`.
+    /// The file format (default: `csv`).
     #[serde(default)]
     #[param(pattern = "^(csv|jsonl)?$")]
     format: String,
-    /// A live registry; without it, all of them.
+    /// The opt-out registry to export (default: all).
     #[serde(default)]
     #[param(value_type = NameText)]
     registry: String,
@@ -39,7 +39,7 @@ pub struct ExportParams {
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct ImportParams {
-    /// A live registry; without it, the one that each entry names.
+    /// The opt-out registry to import into (default: the registry named in each entry).
     #[serde(default)]
     #[param(value_type = NameText)]
     registry: String,
@@ -50,9 +50,9 @@ pub fn long_routes() -> OpenApiRouter<State> {
     OpenApiRouter::new().routes(routes!(export)).routes(routes!(import))
 }
 
-/// All entries of the tenant that stand, in the order of their numbers.
+/// Exports the tenant's active opt-outs, ordered by phone number.
 ///
-/// The body breaks off without its last chunk if not all could be sent.
+/// If the export fails partway, the response ends without its final HTTP chunk.
 #[utoipa::path(
     get,
     path = "/api/v1/dnc/suppression/export",
@@ -60,11 +60,11 @@ pub fn long_routes() -> OpenApiRouter<State> {
     tag = "suppression",
     params(ExportParams, TenantHeader),
     responses(
-        (status = 200, description = "The entries.", content(
+        (status = 200, description = "The opt-outs.", content(
             (String = "text/csv"),
             (String = "application/x-ndjson"),
         )),
-        (status = 409, description = "The registry is loaded from lists: it has no entries."),
+        (status = 409, description = "The registry is loaded from list files and has no individual entries."),
     )
 )]
 pub async fn export(
@@ -80,9 +80,9 @@ pub async fn export(
     Ok(([(header::CONTENT_TYPE, media_type)], HttpBody::from_stream(pieces)).into_response())
 }
 
-/// Takes an export in again: entries keep their ids and times, so that doing it twice does no more than once.
+/// Imports an opt-out export. Entries keep their IDs and timestamps, so the import is idempotent.
 ///
-/// It is written as it comes: if it fails, what came before stays.
+/// Entries are written as they arrive. If the import fails, the entries already written remain.
 #[utoipa::path(
     post,
     path = "/api/v1/dnc/suppression/import",
@@ -91,8 +91,8 @@ pub async fn export(
     params(ImportParams, TenantHeader),
     request_body(content((String = "text/csv"), (String = "application/x-ndjson"))),
     responses(
-        (status = 200, description = "What was taken in.", body = ImportSuppressionsResponse),
-        (status = 409, description = "The registry is loaded from lists, or takes no entries."),
+        (status = 200, description = "The result of the import.", body = ImportSuppressionsResponse),
+        (status = 409, description = "The registry is loaded from list files, or accepts no new entries."),
     )
 )]
 pub async fn import(
@@ -109,8 +109,8 @@ pub async fn import(
     let pieces = body.into_data_stream().map(|piece| match piece {
         // What one read of a connection brings is far smaller.
         Ok(piece) if piece.len() <= 16 * MAX_PIECE => Ok(piece),
-        Ok(_) => Err(Error::Invalid(Invalid::new("body", "a piece of it is too long"))),
-        Err(_) => Err(Error::Stopped { why: "the body could not be read to its end".into(), done: 0 }),
+        Ok(_) => Err(Error::Invalid(Invalid::new("body", "a chunk is too large"))),
+        Err(_) => Err(Error::Stopped { why: "the request body ended unexpectedly".into(), done: 0 }),
     });
     let done = state.suppressions.import(tenant, format, &params.registry, pieces).await;
     Ok(Json(done.map_err(Problem::in_parameters)?))

@@ -23,7 +23,7 @@ const MAX_WAIT: u16 = 10;
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct StartParams {
-    /// How long to wait for an end, seconds.
+    /// How long to wait for the sync to finish, in seconds.
     #[serde(default)]
     #[param(maximum = 10)]
     wait: u16,
@@ -34,7 +34,7 @@ pub fn routes() -> OpenApiRouter<State> {
     OpenApiRouter::new().routes(routes!(start)).routes(routes!(federal)).routes(routes!(state))
 }
 
-/// Starts a sync of a registry: its lists are fetched and loaded.
+/// Starts a sync, which downloads and imports a registry's lists.
 #[utoipa::path(
     post,
     path = "/api/v1/dnc/registries/{id}/sync",
@@ -42,10 +42,10 @@ pub fn routes() -> OpenApiRouter<State> {
     tag = "import",
     params(RegistryPath, StartParams),
     responses(
-        (status = 200, description = "It was waited for, and has ended.", body = v1::StartedSync),
-        (status = 202, description = "It runs.", body = v1::StartedSync),
-        (status = 404, description = "There is no such registry."),
-        (status = 409, description = "The registry has no source, is not active, or is being synced."),
+        (status = 200, description = "The sync finished within `wait`.", body = v1::StartedSync),
+        (status = 202, description = "The sync is running.", body = v1::StartedSync),
+        (status = 404, description = "Registry not found."),
+        (status = 409, description = "The registry has no source, is not active, or is already syncing."),
     )
 )]
 pub async fn start(
@@ -66,9 +66,9 @@ pub async fn start(
     tag = "import",
     params(StartParams),
     responses(
-        (status = 200, description = "They were waited for and have ended, or none was started.", body = v1::StartSyncResponse),
-        (status = 202, description = "Some run.", body = v1::StartSyncResponse),
-        (status = 404, description = "There is none."),
+        (status = 200, description = "All syncs finished within `wait`, or none was started.", body = v1::StartSyncResponse),
+        (status = 202, description = "Some syncs are still running.", body = v1::StartSyncResponse),
+        (status = 404, description = "No matching registry was found."),
     )
 )]
 pub async fn federal(
@@ -78,20 +78,21 @@ pub async fn federal(
     all(&call, v1::StartSyncRequest { r#type: "federal".into(), ..waiting(&params)? }).await
 }
 
-/// Starts a sync of all registries of a state that have a source.
+/// Starts a sync of all of a state's registries that have a source.
 #[utoipa::path(
     post,
     path = "/api/v1/dnc/sync/state/{state}",
     operation_id = "start_state_syncs",
     tag = "import",
     params(
-        ("state" = String, Path, description = "The jurisdiction, as the registries have it.", min_length = 1),
+        ("state" = String, Path, description = "The state, as in the registries' `jurisdiction` \
+            setting.", min_length = 1),
         StartParams,
     ),
     responses(
-        (status = 200, description = "They were waited for and have ended, or none was started.", body = v1::StartSyncResponse),
-        (status = 202, description = "Some run.", body = v1::StartSyncResponse),
-        (status = 404, description = "There is none."),
+        (status = 200, description = "All syncs finished within `wait`, or none was started.", body = v1::StartSyncResponse),
+        (status = 202, description = "Some syncs are still running.", body = v1::StartSyncResponse),
+        (status = 404, description = "No matching registry was found."),
     )
 )]
 pub async fn state(

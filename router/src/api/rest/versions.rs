@@ -28,7 +28,7 @@ pub fn routes() -> OpenApiRouter<State> {
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct ActivateParams {
-    /// Even if a guard holds it back.
+    /// Activate the version even if it fails a safety check.
     #[serde(default)]
     force: bool,
 }
@@ -38,13 +38,13 @@ pub struct ActivateParams {
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct RollBackParams {
-    /// The version that is to be active no more: with it, repeating the request does no more than once.
+    /// The active version to roll back from. Setting it makes the request idempotent.
     #[serde(default)]
     #[param(format = "uint64", maximum = 18_446_744_073_709_551_615_u64)]
     from: u64,
 }
 
-/// Makes a version of a registry active: one that a guard held back, or one from before.
+/// Activates a list version: one that a safety check held for review, or an earlier one.
 #[utoipa::path(
     post,
     path = "/api/v1/dnc/registries/{id}/versions/{version}/activate",
@@ -52,13 +52,14 @@ pub struct RollBackParams {
     tag = "registry",
     params(
         RegistryPath,
-        ("version" = u64, Path, description = "The version.", format = "uint64", maximum = 18_446_744_073_709_551_615_u64),
+        ("version" = u64, Path, description = "The version number.", format = "uint64", maximum = 18_446_744_073_709_551_615_u64),
         ActivateParams,
     ),
     responses(
-        (status = 200, description = "It is active everywhere.", body = v1::ActivateVersionResponse),
-        (status = 404, description = "There is no such registry or version."),
-        (status = 409, description = "It cannot be made active as things are, or a guard holds it back."),
+        (status = 200, description = "The version is active on all shards.", body = v1::ActivateVersionResponse),
+        (status = 404, description = "Registry or version not found."),
+        (status = 409, description = "The version cannot be activated in its current state, or it fails a safety \
+            check."),
     )
 )]
 pub async fn activate(
@@ -71,7 +72,7 @@ pub async fn activate(
     call.activate_version(request).await.map(Json).map_err(parameter_problem)
 }
 
-/// Makes the version of a registry active that was so before.
+/// Rolls a registry back to its previously active version.
 #[utoipa::path(
     post,
     path = "/api/v1/dnc/registries/{id}/rollback",
@@ -79,9 +80,9 @@ pub async fn activate(
     tag = "registry",
     params(RegistryPath, RollBackParams),
     responses(
-        (status = 200, description = "It is active everywhere.", body = v1::ActivateVersionResponse),
-        (status = 404, description = "There is no such registry."),
-        (status = 409, description = "There is no version to go back to, or another one is active than said."),
+        (status = 200, description = "The version is active on all shards.", body = v1::ActivateVersionResponse),
+        (status = 404, description = "Registry not found."),
+        (status = 409, description = "There is no version to roll back to, or the active version is not `from`."),
     )
 )]
 pub async fn roll_back(
@@ -104,5 +105,5 @@ fn named(state: &State, id: &str) -> Result<Registry, Problem> {
 }
 
 fn bad_path() -> Problem {
-    Problem::malformed("the path names a registry, and a version by its number")
+    Problem::malformed("invalid path: the registry must be a name or an ID, and the version must be a number")
 }

@@ -20,21 +20,23 @@ pub fn routes() -> OpenApiRouter<State> {
     OpenApiRouter::new().routes(routes!(receive))
 }
 
-/// Takes text messages from Twilio, Telnyx or Bandwidth; a STOP becomes an opt-out.
+/// Receives text messages from Twilio, Telnyx or Bandwidth, and records STOP messages as opt-outs.
 ///
-/// It needs no API key: the request is signed with the webhook's secret, as its provider does that.
+/// No API key is needed. The request is authenticated with the webhook's secret, using the provider's own scheme.
 #[utoipa::path(
     post,
     path = "/api/v1/dnc/inbound/{tenant}/{name}",
     operation_id = "receive_messages",
     tag = "event",
-    params(("tenant" = NameText, Path, description = "Whose webhook."), ("name" = NameText, Path, description = "The webhook.")),
+    params(("tenant" = NameText, Path, description = "The tenant that owns the webhook."), ("name" = NameText, Path, description = "The webhook name.")),
     request_body(content((Object = "application/json"), (Object = "application/x-www-form-urlencoded"))),
     responses(
-        (status = 200, description = "The opt-outs in it are acknowledged. Twilio is told to answer nothing.", body = String, content_type = "text/xml"),
-        (status = 204, description = "The same for the other providers."),
-        (status = 401, description = "There is no such webhook, or the request is not signed with its secret."),
-        (status = 409, description = "The secret does not open, or the registry of opt-outs takes none."),
+        (status = 200, description = "Twilio: any opt-outs are recorded. The empty TwiML response sends no \
+            reply.", body = String, content_type = "text/xml"),
+        (status = 204, description = "Telnyx and Bandwidth: any opt-outs are recorded."),
+        (status = 401, description = "The webhook does not exist, or the request is not signed with its secret."),
+        (status = 409, description = "The webhook's secret cannot be decrypted, or the opt-out registry accepts no \
+            new entries."),
     )
 )]
 async fn receive(

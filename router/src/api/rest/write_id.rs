@@ -59,7 +59,7 @@ impl WriteId {
         let given = request_id.parse().map_err(|why| Invalid::new("request_id", format!("{why}")))?;
         match self.0 {
             Some(own) if own != given => {
-                Err(Invalid::new("request_id", "is another one than the header Idempotency-Key stands for; send one"))
+                Err(Invalid::new("request_id", "conflicts with the Idempotency-Key header; send only one of them"))
             }
             _ => Ok(Some(given)),
         }
@@ -83,7 +83,7 @@ impl FromRequestParts<State> for WriteId {
         };
         let plain = (1..=MAX_KEY).contains(&key.len()) && key.iter().all(u8::is_ascii_graphic);
         if !plain || keys.next().is_some() {
-            let why = format!("one key of 1 to {MAX_KEY} visible ASCII characters");
+            let why = format!("must be a single key of 1 to {MAX_KEY} visible ASCII characters");
             return Err(Problem::field("Idempotency-Key", &Invalid::new("Idempotency-Key", why)));
         }
         let tenant = ticket(parts).tenant_or_default().map_err(|why| Problem::of(&why))?;

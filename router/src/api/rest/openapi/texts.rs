@@ -7,7 +7,7 @@ use utoipa::IntoParams;
 #[into_params(parameter_in = Header)]
 #[expect(dead_code, reason = "describes what `read::Tenant` reads")]
 pub struct TenantHeader {
-    /// For whom. Without it, the tenant `default`.
+    /// The tenant. Defaults to the API key's tenant, or otherwise to `default`.
     #[param(
         rename = "x-dnc-tenant",
         nullable = false,
@@ -23,8 +23,8 @@ pub struct TenantHeader {
 #[into_params(parameter_in = Header)]
 #[expect(dead_code, reason = "describes what `write_id::WriteId` reads")]
 pub struct KeyHeader {
-    /// Chosen by the caller, new for each write. Repeating a write with the key that it had does it
-    /// once; with another body, or other parameters, it is refused. Holds for one tenant, method and path.
+    /// A unique key that the client chooses for each write. A retry with the same key is applied only once, and is
+    /// rejected if its body or parameters differ. Keys are scoped to a tenant, method and path.
     #[param(rename = "Idempotency-Key", nullable = false, min_length = 1, max_length = 128, pattern = "^[!-~]+$")]
     key: Option<String>,
 }
@@ -34,7 +34,7 @@ pub struct KeyHeader {
 #[into_params(parameter_in = Path)]
 #[expect(dead_code, reason = "describes what `read::NamePath` reads")]
 pub struct RegistryPath {
-    /// The registry, by its name or its number.
+    /// The registry's name or numeric ID.
     #[param(min_length = 1, max_length = 64, pattern = "^[a-z0-9][a-z0-9._-]*$")]
     id: String,
 }

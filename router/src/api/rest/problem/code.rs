@@ -4,49 +4,49 @@ use axum::http::StatusCode;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-/// What kind of problem it is. The words do not change; programs may decide by them.
+/// The error code. Codes are stable, so clients can rely on them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Code {
-    /// The request cannot be read: no JSON, an unknown field, a value of another type.
+    /// The request cannot be parsed: invalid JSON, an unknown field, or a value of the wrong type.
     MalformedRequest,
-    /// A field or parameter has a value that it cannot have.
+    /// A field or parameter has an invalid value.
     InvalidRequest,
-    /// A text that should be a phone number is none.
+    /// A phone number is invalid.
     InvalidNumber,
-    /// There is no API key with the request, or none that is known.
+    /// The API key or token is missing or invalid.
     NotAuthenticated,
-    /// The API key does not allow it.
+    /// The API key lacks permission for this request.
     NotAllowed,
-    /// A page of another site may not do this.
+    /// The cross-origin request is not allowed.
     ForeignPage,
-    /// The gate says that the call must not be made.
+    /// The gate denied the call.
     CallStopped,
-    /// There is nothing under this path, or of this name.
+    /// The path or resource does not exist.
     NotFound,
-    /// The path takes other methods.
+    /// The path does not support this HTTP method.
     WrongMethod,
-    /// The request was not complete in time, or not answered.
+    /// The request timed out.
     TooSlow,
-    /// It cannot be done with the thing that it names.
+    /// The resource's current state does not allow this operation.
     NotPossible,
-    /// It exists already, and is another one.
+    /// A different resource with this name or ID already exists.
     ExistsAlready,
-    /// Somebody else was faster; the whole of it can be tried again.
+    /// A concurrent change interfered. Retry the whole operation.
     Overtaken,
-    /// The `Idempotency-Key` was sent with another request before.
+    /// The `Idempotency-Key` was already used with a different request.
     KeyTaken,
     /// The body is larger than allowed.
     BodyTooLarge,
-    /// The body is of another media type.
+    /// The body has an unsupported media type.
     WrongMediaType,
-    /// Too much at once; later it can be tried again.
+    /// A rate or concurrency limit was exceeded. Retry later.
     TooMuch,
-    /// A fault of the cluster.
+    /// Internal error.
     Fault,
-    /// It could not be done now, or it is not known whether it was; the same request can be tried again.
+    /// The service is temporarily unavailable, or the outcome is unknown. The same request can be retried.
     Unavailable,
-    /// This router cannot answer yet.
+    /// This router is not ready to serve requests.
     NotReady,
 }
 
@@ -104,23 +104,23 @@ impl Code {
         match self {
             Code::MalformedRequest => "Malformed request",
             Code::InvalidRequest => "Invalid request",
-            Code::InvalidNumber => "Not a phone number",
+            Code::InvalidNumber => "Invalid phone number",
             Code::NotAuthenticated => "Not authenticated",
-            Code::NotAllowed => "Not allowed",
-            Code::ForeignPage => "Page of another site",
-            Code::CallStopped => "Call stopped",
+            Code::NotAllowed => "Permission denied",
+            Code::ForeignPage => "Cross-origin request denied",
+            Code::CallStopped => "Call blocked",
             Code::NotFound => "Not found",
-            Code::WrongMethod => "Wrong method",
-            Code::TooSlow => "Too slow",
-            Code::NotPossible => "Not possible",
-            Code::ExistsAlready => "Exists already",
-            Code::Overtaken => "Overtaken",
-            Code::KeyTaken => "Key stands for another request",
+            Code::WrongMethod => "Method not allowed",
+            Code::TooSlow => "Request timeout",
+            Code::NotPossible => "Conflict",
+            Code::ExistsAlready => "Already exists",
+            Code::Overtaken => "Concurrent change",
+            Code::KeyTaken => "Idempotency key already used",
             Code::BodyTooLarge => "Body too large",
-            Code::WrongMediaType => "Wrong media type",
-            Code::TooMuch => "Too much at once",
-            Code::Fault => "Fault",
-            Code::Unavailable => "Not available now",
+            Code::WrongMediaType => "Unsupported media type",
+            Code::TooMuch => "Too many requests",
+            Code::Fault => "Internal error",
+            Code::Unavailable => "Service unavailable",
             Code::NotReady => "Not ready",
         }
     }

@@ -33,7 +33,7 @@ async fn every_operation_of_the_document_is_served() {
             assert_ne!(response.status(), StatusCode::METHOD_NOT_ALLOWED, "{method} {path}");
             if response.status() == StatusCode::NOT_FOUND {
                 let problem = body(response).await;
-                assert_ne!(problem["detail"], "there is nothing under this path", "{method} {path}");
+                assert_ne!(problem["detail"], "no endpoint has this path", "{method} {path}");
             }
         }
     }
