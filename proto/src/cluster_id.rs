@@ -11,7 +11,7 @@ pub struct ClusterId(pub u128);
 
 /// The text is not 32 hexadecimal digits.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("a cluster id has 32 hexadecimal digits, this is {0:?}")]
+#[error("invalid cluster ID {0:?}: expected 32 hexadecimal digits")]
 pub struct ParseClusterIdError(String);
 
 // === impl ClusterId ===

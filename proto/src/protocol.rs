@@ -19,13 +19,13 @@ pub struct ProtocolVersions {
 
 /// The text is not `OLDEST-NEWEST`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("protocol versions are given as OLDEST-NEWEST, this is {0:?}")]
+#[error("invalid protocol versions {0:?}: expected OLDEST-NEWEST")]
 pub struct ParseProtocolVersionsError(String);
 
 /// Two processes that have no protocol version in common.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "this process speaks protocol versions {ours}, its caller speaks {theirs}: they have none in common, upgrade the older one"
+    "no common protocol version: this process supports {ours} and its peer supports {theirs}; upgrade the older one"
 )]
 pub struct NoCommonVersion {
     /// What the process speaks that was called.
@@ -92,8 +92,8 @@ mod tests {
     fn who_has_no_version_in_common_is_told_both_ranges() {
         for (ours, theirs) in [("1-2", "3-4"), ("3-4", "1-2")] {
             let refused = versions(ours).common(versions(theirs)).expect_err("nothing in common").to_string();
-            assert!(refused.contains(&format!("this process speaks protocol versions {ours}")), "{refused}");
-            assert!(refused.contains(&format!("its caller speaks {theirs}")), "{refused}");
+            assert!(refused.contains(&format!("this process supports {ours}")), "{refused}");
+            assert!(refused.contains(&format!("its peer supports {theirs}")), "{refused}");
         }
     }
 

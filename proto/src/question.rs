@@ -20,7 +20,7 @@ pub struct ShardQuestion {
 
 /// Fields that do not fit together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a question names {shards} shards and {numbers} numbers, and its fields do not fit together")]
+#[error("a check request for {shards} shards and {numbers} numbers has inconsistent fields")]
 pub struct BadQuestion {
     shards: usize,
     numbers: usize,

@@ -96,7 +96,7 @@ pub struct Origin(String);
 
 /// Text that is no origin.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` is no origin: expected one such as https://crm.example or http://localhost:3000, without a path")]
+#[error("invalid origin `{0}`: expected a URL without a path, such as https://crm.example or http://localhost:3000")]
 pub struct BadOrigin(String);
 
 /// Settings that make no router.
@@ -109,13 +109,13 @@ pub enum BadOptions {
     #[error("{0} must be at least 1")]
     Zero(&'static str),
     /// A place that is none.
-    #[error("sync.places: {0} is no URL of a folder, a server or a bucket")]
+    #[error("sync.places: {0} is not a directory, server or bucket URL")]
     BadPlace(String),
     /// Tokens would let in nobody, or anybody.
     #[error("jwt: {0}")]
     BadJwt(&'static str),
     /// They would limit nobody.
-    #[error("tenant_limits count by API keys and tokens, and authentication is off")]
+    #[error("tenant_limits apply to API keys and tokens, but authentication is off; enable it or remove the limits")]
     LimitsWithoutKeys,
     /// Backups cannot be made so.
     #[error("backup.schedule: {0}")]

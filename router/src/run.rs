@@ -54,34 +54,34 @@ pub struct Listeners {
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The settings make no router.
-    #[error("read the router's settings")]
+    #[error("invalid router settings")]
     Options(#[from] BadOptions),
     /// The key that providers' keys are encrypted with cannot be read.
-    #[error("read the key that providers' keys are encrypted with")]
+    #[error("failed to read the encryption key for provider API keys")]
     Secrets(#[from] BadKey),
     /// The first admin's key cannot be read.
-    #[error("read the key of the first admin")]
+    #[error("failed to load the initial admin API key")]
     AdminKey(#[from] BadAdminKey),
     /// The keys that tokens are signed with cannot be read.
-    #[error("read the settings of tokens (jwt.jwks)")]
+    #[error("failed to load the token signing keys (jwt.jwks)")]
     Jwks(#[from] BadJwks),
     /// The settings of the audit log make no archive.
-    #[error("read the settings of the audit log")]
+    #[error("failed to load the audit log settings")]
     Audit(#[from] dnc_audit::Error),
     /// The folder for the files of imports cannot be made.
-    #[error("make the spool folder {}", .0.display())]
+    #[error("failed to create the spool directory {}", .0.display())]
     Spool(PathBuf, #[source] io::Error),
     /// A listener cannot be used.
-    #[error("listen for {0}")]
+    #[error("failed to listen for {0}")]
     Listen(&'static str, #[source] io::Error),
     /// The descriptors for gRPC reflection cannot be read.
-    #[error("describe the services")]
+    #[error("failed to set up gRPC reflection")]
     Reflection(#[from] tonic_reflection::server::Error),
     /// It was given addresses of several clusters.
     #[error(transparent)]
     Cluster(#[from] NotOne),
     /// A server failed.
-    #[error("serve {0}")]
+    #[error("failed to serve {0}")]
     Serve(&'static str, #[source] Box<dyn std::error::Error + Send + Sync>),
 }
 
@@ -173,7 +173,7 @@ async fn run_on(
         () = stop.cancelled() => None,
         Some(ended) = servers.join_next() => Some(ended),
     };
-    info!("router stops");
+    info!("router shutting down");
     let deadline = Instant::now() + SHUTDOWN;
     serving.cancel();
     state.imports.finish(deadline).await;
@@ -184,7 +184,7 @@ async fn run_on(
         state.events.finish().await;
     };
     if tokio::time::timeout_at(deadline, ended).await.is_err() {
-        warn!(limit = ?SHUTDOWN, "requests were under way at the end");
+        warn!(limit = ?SHUTDOWN, "shutdown timed out with requests in flight");
     }
     recording.shutdown().await;
     let last = Instant::now() + LAST_COUNTS;
@@ -194,13 +194,13 @@ async fn run_on(
         state.violations.write(last)
     );
     if !published {
-        warn!("the last violations could not be published");
+        warn!("failed to publish the last violations before shutdown");
     }
     if !counted {
-        warn!("what was counted last could not be written");
+        warn!("failed to write the last counters before shutdown");
     }
     if !recorded {
-        warn!("what was recorded last could not be written: the audit log will name a gap");
+        warn!("failed to write the last audit records before shutdown; the audit log will show a gap");
     }
     match failed {
         Some(Ok(outcome)) => outcome,
@@ -231,12 +231,14 @@ async fn say_why_not(
         let known = cache.get();
         let why = match &known.catalog {
             catalog if catalog.revision == 0 => {
-                "no meta voter and no node has told it the catalog: is one of them at these addresses?"
+                "no meta voter or node has sent the catalog; check that one is running at these addresses"
             }
-            catalog if !can_answer(catalog) => "the shards are not placed yet: the cluster waits for its first nodes",
-            _ => "no node has told it what time it is",
+            catalog if !can_answer(catalog) => {
+                "the shards are not placed yet; the cluster is waiting for its first nodes"
+            }
+            _ => "no node has reported its clock yet",
         };
-        warn!(?meta, ?nodes, "this router does not answer checks yet: {why}");
+        warn!(?meta, ?nodes, "router is not ready: {why}");
     }
 }
 
@@ -269,7 +271,7 @@ async fn tell_ready(
     }
     grpc::report(&health, true).await;
     ready.send_replace(true);
-    info!(revision = cache.get().catalog.revision, "router answers");
+    info!(revision = cache.get().catalog.revision, "router ready");
     // Another router may know more, so callers are to go there.
     let _ = stop.run_until_cancelled(cache.too_old()).await;
     ready.send_replace(false);

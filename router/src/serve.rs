@@ -223,7 +223,7 @@ async fn finish<F: Future<Output = hyper::Result<()>>>(
     };
     if let Err(error) = ended {
         // Callers leave, and some never say what they want.
-        tracing::debug!(%error, "a connection ended");
+        tracing::debug!(%error, "connection closed with an error");
     }
 }
 
@@ -244,7 +244,7 @@ async fn accept(listener: &TcpListener, pipeline: &Pipeline) -> (TcpStream, Conn
                 }
             }
             Err(error) => {
-                tracing::debug!(%error, "accept a connection");
+                tracing::debug!(%error, "failed to accept a connection");
                 tokio::time::sleep(PAUSE).await;
             }
         }

@@ -126,8 +126,8 @@ async fn checks_one_by_one_and_all_other_calls_share_a_connection() {
 async fn bulks_beyond_the_limit_are_refused_by_their_size_however_long_they_are() {
     let (client, _stop) = connect(&cluster(), None).await;
     for (count, expected) in [
-        (10_001, "numbers: a bulk has 1 to 10000 numbers, this one 10001"),
-        (120_000, "numbers: a bulk has 1 to 10000 numbers, this one 120000"),
+        (10_001, "numbers: a bulk check must have 1 to 10000 numbers, but this one has 10001"),
+        (120_000, "numbers: a bulk check must have 1 to 10000 numbers, but this one has 120000"),
         (500_000, "the message is longer than 1000000 bytes"),
     ] {
         let refused = ask_packed(client.clone(), count).await.expect_err("too many");

@@ -32,7 +32,7 @@ impl Audit {
         limit: Duration,
     ) -> Result<v1::ReportCallsResponse, Error> {
         if !(1..=MAX_CALLS).contains(&asked.calls.len()) {
-            return Err(Invalid::new("calls", format!("must be 1 to {MAX_CALLS}")).into());
+            return Err(Invalid::new("calls", format!("must have 1 to {MAX_CALLS} items")).into());
         }
         let by = actor::current();
         let outcome = &Outcome::of("call").with("reported_at", time(by.at_ms)).encode();
@@ -64,14 +64,16 @@ fn read(call: &v1::MadeCall, now_ms: u64) -> Result<(u64, u64), Invalid> {
         Invalid::limit(field, text, MAX_ID_BYTES)?;
     }
     let bad = |why| Invalid::new("called_at", why);
-    let at =
-        call.called_at.parse().map_err(|_| bad("must be a time with its offset, such as 2026-12-21T14:30:00-05:00"))?;
+    let at = call
+        .called_at
+        .parse()
+        .map_err(|_| bad("must be a time with a UTC offset, such as 2026-12-21T14:30:00-05:00"))?;
     let at_ms = words::millis(at);
     if at_ms > now_ms + AHEAD_MS {
-        return Err(bad("lies in the future"));
+        return Err(bad("must not be in the future"));
     }
     if at_ms + MAX_AGE_MS < now_ms {
-        return Err(bad("is more than 400 days ago"));
+        return Err(bad("must not be more than 400 days ago"));
     }
     Ok((filter::number("phone_number", &call.phone_number)?, at_ms))
 }

@@ -17,25 +17,25 @@ pub enum Error {
     #[error(transparent)]
     KeyFile(#[from] BadKeyFile),
     /// This router only records.
-    #[error("this router has no archive of the audit log: ask one that has `audit.place`")]
+    #[error("this router has no audit archive; use a router that has `audit.place` set")]
     NoArchive,
     /// Nothing is recorded.
-    #[error("no audit log is open: give a router `audit.place` and `audit.key_file`")]
+    #[error("no audit log is open; set `audit.place` and `audit.key_file` on a router")]
     Closed,
     /// The catalog is not known yet, or is being restored.
     #[error("the cluster is not ready for the audit log yet")]
     NotReady,
     /// The records of the cluster, asked for with a tenant's key.
-    #[error("the records of the whole cluster need a key that is no tenant's")]
+    #[error("cluster-wide audit records require a cluster-wide API key")]
     NotTheirs,
     /// No such record, or not this tenant's.
-    #[error("there is no such record; it may have been erased, or have expired")]
+    #[error("record not found; it may have been erased or have expired")]
     NoRecord,
     /// Nobody is erased.
-    #[error("the tenant is under a legal hold: no record is erased until that is lifted")]
+    #[error("the tenant is under a legal hold; records cannot be erased until the hold is released")]
     Held,
     /// The folder or the bucket fails.
-    #[error("{doing} {file} in the archive: {why}")]
+    #[error("failed to {doing} {file} in the archive: {why}")]
     Place {
         /// What was tried.
         doing: &'static str,
@@ -45,7 +45,7 @@ pub enum Error {
         why: String,
     },
     /// A file is not what was written.
-    #[error("{file} in the archive is damaged: {why}")]
+    #[error("{file} in the archive is corrupt: {why}")]
     Damaged {
         /// Which.
         file: String,
@@ -54,36 +54,38 @@ pub enum Error {
     },
     /// The place holds another log, or none.
     #[error(
-        "this is not the archive of the cluster's audit log: all routers that have `audit.place` must see the same files there. If the \
-         archive is lost, `dnc audit close` begins another log"
+        "this archive does not contain the cluster's audit log; `audit.place` must point to the same files on every \
+         router that sets it. If the archive is lost, run `dnc audit close` to start a new log"
     )]
     OtherArchive,
     /// Two clusters would fork it.
-    #[error("this archive belongs to cluster {0}: if that is gone for good, set `audit.take_over` to its id")]
+    #[error(
+        "this archive belongs to cluster {0}; if that cluster is permanently gone, set `audit.take_over` to its ID"
+    )]
     OtherCluster(String),
     /// Another router has archived the same records first.
-    #[error("another router has changed the archive meanwhile; to repeat it is safe")]
+    #[error("another router changed the archive concurrently; it is safe to retry")]
     Overtaken,
     /// What must see all records cannot.
-    #[error("some records are not in the archive yet; to repeat it is safe, and `dnc audit status` says why")]
+    #[error("some records are not archived yet; it is safe to retry, and `dnc audit status` shows the cause")]
     Behind,
     /// Records were not confirmed.
-    #[error("the records were not replicated in time; to repeat it is safe")]
+    #[error("the records were not replicated in time; it is safe to retry")]
     NotReplicated,
     /// A report cannot hold so much.
-    #[error("the period has more than {0} calls and opt-outs: ask for a shorter one")]
+    #[error("the period has more than {0} calls and opt-outs; request a shorter period")]
     TooMany(usize),
     /// An export cannot be written.
-    #[error("write the export: {0}")]
+    #[error("failed to write the export: {0}")]
     Export(String),
     /// Too much at once.
     #[error("too many audit exports and reports are running on this router, in total or for this tenant; retry later")]
     Busy,
     /// The time is up.
-    #[error("it did not end within {} s", .0.as_secs())]
+    #[error("timed out after {} s", .0.as_secs())]
     TooSlow(Duration),
     /// The router ends.
-    #[error("this router stops")]
+    #[error("this router is shutting down")]
     Stopping,
     /// The catalog was not changed.
     #[error(transparent)]
@@ -95,7 +97,7 @@ pub enum Error {
     #[error(transparent)]
     Query(#[from] QueryError),
     /// A shard holds what this release cannot read, or work has panicked.
-    #[error("{0} cannot be read")]
+    #[error("failed to read {0}")]
     Unreadable(&'static str),
 }
 

@@ -34,7 +34,7 @@ pub fn number(field: &'static str, text: &str) -> Result<u64, Invalid> {
 /// A day in a field, as YYYY-MM-DD and in no other form.
 pub fn date(field: &'static str, text: &str) -> Result<Date, Invalid> {
     let day = text.parse().ok().filter(|day: &Date| day.to_string() == text);
-    day.ok_or_else(|| Invalid::new(field, "must be a day as YYYY-MM-DD"))
+    day.ok_or_else(|| Invalid::new(field, "must be a date in YYYY-MM-DD format"))
 }
 
 /// The first and the last millisecond of a time or a day.
@@ -43,7 +43,7 @@ fn span(field: &'static str, text: &str) -> Result<(u64, u64), Invalid> {
         // A time in whole seconds means all of that second.
         (Ok(at), _) => Ok((millis(at), millis(at) + if text.contains(['.', ',']) { 0 } else { 999 })),
         (_, Ok(day)) => Ok((midnight(day), day.tomorrow().map_or(u64::MAX, midnight).saturating_sub(1))),
-        _ => Err(Invalid::new(field, "must be a day such as 2026-12-21, or a time such as 2026-12-21T14:30:00-05:00")),
+        _ => Err(Invalid::new(field, "must be a date such as 2026-12-21, or a time such as 2026-12-21T14:30:00-05:00")),
     }
 }
 
@@ -60,7 +60,7 @@ impl Filter {
         let from = given(&asked.from).map(|text| span("from", text)).transpose()?.map_or(0, |span| span.0);
         let until = given(&asked.until).map(|text| span("until", text)).transpose()?.map_or(u64::MAX, |span| span.1);
         if until < from {
-            return Err(Invalid::new("until", "must not be before from"));
+            return Err(Invalid::new("until", "must not be before `from`"));
         }
         let verdict = |text: &str| {
             let known = VERDICTS.into_iter().find(|known| *known == text || known.to_lowercase() == text);

@@ -144,7 +144,7 @@ impl Audit {
     /// Waits until the log is open, if this router is to open it.
     pub async fn wait_open(&self) {
         if self.has_archive() && self.cluster.wait_for(OPENS, |catalog| catalog.audit.log.is_some()).await.is_err() {
-            tracing::warn!("the audit log is not open yet: checks leave no records until it is");
+            tracing::warn!("the audit log is not open yet: checks are not recorded until it is");
         }
         self.has_waited.store(true, Ordering::Relaxed);
     }

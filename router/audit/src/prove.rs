@@ -28,7 +28,7 @@ impl Audit {
         let (checkpoint, missing_witnesses) = archiver.cosigned(&log).await;
         let proof = tokio::task::spawn_blocking(move || {
             if block.tree().root != said.root {
-                return Err(Error::damaged(name.path(), "its records are not those that the log names"));
+                return Err(Error::damaged(name.path(), "its records do not match the hash in the log"));
             }
             Proof::of(&block, row, InLog { entry, index, path, checkpoint }).ok_or(Error::NoRecord)
         });

@@ -95,7 +95,7 @@ pub fn shown(place: (u64, u64), kind: Kind, record: &Record<'_>, by: Context, ou
 
 fn cursor(text: &str) -> Result<(Date, RecordId), Invalid> {
     let read = text.split_once('_').and_then(|(day, id)| Some((day.parse().ok()?, id.parse().ok()?)));
-    read.ok_or_else(|| Invalid::new("cursor", "must be what the page before ended with"))
+    read.ok_or_else(|| Invalid::new("cursor", "must be the cursor returned with the previous page"))
 }
 
 // === impl Facts ===

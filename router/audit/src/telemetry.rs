@@ -26,15 +26,12 @@ pub fn witness(name: &str, has_signed: bool) {
 pub fn describe() {
     metrics::describe_counter!(
         "dnc_audit_records_total",
-        "records that this router has replicated, has dropped, or could not confirm for a strict check"
+        "audit records that this router replicated, dropped, or could not confirm for a strict check"
     );
     metrics::describe_gauge!(
         "dnc_audit_archived_timestamp_seconds",
-        "when all records that waited were in the archive, seconds since 1970"
+        "Unix time at which all pending audit records were last archived"
     );
-    metrics::describe_counter!("dnc_audit_gaps_total", "gaps that this router has written into the audit log");
-    metrics::describe_gauge!(
-        "dnc_audit_witness_signs",
-        "whether a witness signed the checkpoint that it was sent last"
-    );
+    metrics::describe_counter!("dnc_audit_gaps_total", "gaps that this router recorded in the audit log");
+    metrics::describe_gauge!("dnc_audit_witness_signs", "whether the witness co-signed the last checkpoint sent to it");
 }

@@ -149,11 +149,11 @@ impl Verifying<'_> {
             self.bundle(Tile::holding(0, first, tree.size), &mut edge, &mut earlier).await?;
         }
         if edge.tree() != tree {
-            self.fault("the entries of the log are not those that its checkpoint vouches for".into());
+            self.fault("the log's entries do not match its signed checkpoint".into());
         }
         if let Some(longer) = earlier.first().filter(|longer| longer.size > tree.size) {
             self.fault(format!(
-                "this is an older copy of the log: it has {} entries, and {} were signed",
+                "this is an older copy of the log: it has {} entries, but {} were signed",
                 tree.size, longer.size
             ));
         }
@@ -183,7 +183,7 @@ impl Verifying<'_> {
             while let Some(signed) = earlier.pop_if(|signed| signed.size <= index + 1) {
                 if signed.size > 0 && signed != edge.tree() {
                     self.fault(format!(
-                        "the log does not begin with the {} entries that were signed before",
+                        "the log does not start with the {} entries that were signed earlier",
                         signed.size
                     ));
                 }
@@ -243,7 +243,8 @@ impl Verifying<'_> {
     async fn settle(&mut self, checkpoint: Checkpoint, key: &PublicKey) -> Result<(), Error> {
         let (before, place) = (self.found.faults.len(), &self.archive.place);
         for (blocks, first) in std::mem::take(&mut self.absent).into_values() {
-            let more = if blocks > 1 { format!(", and {} more of its day", blocks - 1) } else { String::new() };
+            let more =
+                if blocks > 1 { format!(", as are {} more from the same day", blocks - 1) } else { String::new() };
             self.fault(format!("{first} is missing{more}"));
         }
         let log = Log::at(place, checkpoint).await?;
@@ -251,11 +252,11 @@ impl Verifying<'_> {
             let erased = erased.or(self.found.opened.then_some(0));
             self.found.erased_records += erased.unwrap_or(said);
             if let Some(erased) = erased.filter(|erased| *erased > said) {
-                self.fault(format!("{erased} records of block {index} are erased, and the log says so of {said}"));
+                self.fault(format!("block {index} has {erased} erased records, but the log accounts for only {said}"));
             } else if self.has_keys
                 && self.is_still_readable(&log, index, erased.is_some_and(|erased| erased < said)).await?
             {
-                self.fault(format!("erased records of block {index} can be read: erase their number again"));
+                self.fault(format!("erased records in block {index} are still readable; erase the phone number again"));
             }
         }
         if self.found.faults.len() == before {
@@ -306,7 +307,7 @@ impl Verifying<'_> {
     async fn file(&mut self, (path, bytes): File) -> Result<(), Error> {
         let stored = self.archive.place.require(&path).await;
         if self.tolerate(stored)?.is_some_and(|stored| stored != bytes) {
-            self.fault(format!("{path} is not what the entries of the log make it"));
+            self.fault(format!("{path} does not match the log's entries"));
         }
         Ok(())
     }
@@ -323,7 +324,7 @@ impl Verifying<'_> {
             let is_later = other.parse::<u8>().ok() > width.parse().ok();
             let fits = if other == width { stored == bytes } else { is_later || bytes.starts_with(&stored) };
             if !fits {
-                self.fault(format!("{folder}/{other} is not what the entries of the log make it"));
+                self.fault(format!("{folder}/{other} does not match the log's entries"));
             }
         }
         Ok(())
@@ -361,12 +362,12 @@ async fn look(archive: &Archive, name: BlockName, said: BlockEntry, keys: Option
     }
     let looked = tokio::task::spawn_blocking(move || {
         if merkle::sha256(&file) != said.sha256 {
-            return Err(Error::damaged(name.path(), "it is not the file that the log names"));
+            return Err(Error::damaged(name.path(), "its SHA-256 does not match the log"));
         }
         let opened = key.map(|key| key.open(file, None)).transpose().map_err(|why| Error::damaged(name.path(), why))?;
         match opened.flatten() {
             Some(block) if block.tree() != (Tree { size: said.records, root: said.root }) => {
-                Err(Error::damaged(name.path(), "its records are not those that the log names"))
+                Err(Error::damaged(name.path(), "its records do not match the hash in the log"))
             }
             block => Ok(Found::Intact(block.map(|block| block.erased() as u64))),
         }

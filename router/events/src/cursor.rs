@@ -40,7 +40,7 @@ pub fn beginning(catalog: &Catalog) -> String {
 
 /// The places of a cursor.
 pub fn read(text: &str, catalog: &Catalog) -> Result<Vec<Place>, Error> {
-    let bad = || Invalid::new("cursor", "must be the cursor of an event, whole");
+    let bad = || Invalid::new("cursor", "must be the complete cursor of an event");
     let bytes = URL_SAFE_NO_PAD.decode(text).map_err(|_| bad())?;
     let (mut rest, mut numbers) = (bytes.as_slice(), Vec::new());
     while !rest.is_empty() {

@@ -12,27 +12,28 @@ pub enum Error {
     #[error(transparent)]
     Invalid(#[from] Invalid),
     /// Events that the key may not have.
-    #[error("events of checks and violations need the permission compliance:read")]
+    #[error("check and violation events require the compliance:read permission")]
     NotTheirs,
     /// Its places mean nothing here.
     #[error(
-        "this cursor is of another cluster, as after a restore: subscribe without it, then export the opt-outs anew"
+        "this cursor is from another cluster, or from before a restore; subscribe without it, then export the \
+         opt-outs again"
     )]
     OtherCluster,
     /// Too many subscribers.
-    #[error("this router has as many subscribers as it takes, in all or of this tenant; try another one")]
+    #[error("this router has reached its subscriber limit, in total or for this tenant; use another router")]
     Full,
     /// Too many inbound messages.
-    #[error("too many inbound messages of this tenant are in progress; retry shortly")]
+    #[error("too many inbound messages for this tenant are in progress; retry shortly")]
     Busy,
     /// It is not known where the feeds end.
-    #[error("this router does not know the cluster yet, or a shard does not answer; try again")]
+    #[error("this router has not loaded the catalog yet, or a shard is not responding; retry shortly")]
     NotReady,
     /// A request that its provider has not signed, or one to no webhook: a stranger is not told which.
-    #[error("there is no inbound webhook of this name, or the request is not signed with its secret")]
+    #[error("no inbound webhook has this name, or the request is not signed with its secret")]
     NotSigned,
     /// A secret cannot be kept or opened.
-    #[error("the webhook's secret: {0}")]
+    #[error("webhook secret: {0}")]
     Secret(#[from] SecretError),
     /// The catalog was not changed.
     #[error(transparent)]

@@ -42,7 +42,7 @@ fn named<T: Copy>(
     let unknown = || {
         Invalid::new(
             field,
-            format!("must be among {}", all.iter().map(|one| word(*one)).collect::<Vec<_>>().join(", ")),
+            format!("each must be one of {}", all.iter().map(|one| word(*one)).collect::<Vec<_>>().join(", ")),
         )
     };
     let find =
@@ -63,7 +63,7 @@ impl Filter {
             ("severities", severities, MAX_NAME),
         ] {
             if words.len() > MAX_ENTRIES {
-                return Err(Invalid::new(field, format!("more than {MAX_ENTRIES} entries")).into());
+                return Err(Invalid::new(field, format!("must have at most {MAX_ENTRIES} entries")).into());
             }
             words.iter().try_for_each(|word| Invalid::require(field, word, longest))?;
         }

@@ -120,7 +120,7 @@ impl Client {
             call.send(true);
             // The answer counts only if the router says that all was well.
             while call.more().await? {}
-            call.next()?.ok_or_else(|| Status::data_loss("an answer is missing"))
+            call.next()?.ok_or_else(|| Status::data_loss("a result is missing from the response"))
         });
         Ok((begun, answer.await?))
     }
@@ -147,10 +147,11 @@ impl Client {
                 }
                 call.send(false);
                 if !within(self.deadline, call.more()).await? {
-                    return Err(Status::data_loss("the stream ended before its answers"));
+                    return Err(Status::data_loss("the stream closed before all responses arrived"));
                 }
             };
-            let (asked, begun) = under_way.pop_front().ok_or_else(|| Status::internal("an answer to nothing"))?;
+            let (asked, begun) =
+                under_way.pop_front().ok_or_else(|| Status::internal("received a response without a request"))?;
             tally.checked(begun, &[asked], [answer.verdict()].into_iter())?;
         }
         Ok(())
@@ -167,7 +168,7 @@ impl Query {
 }
 
 async fn within<T>(limit: Duration, call: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
-    timeout(limit, call).await.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer in time")))
+    timeout(limit, call).await.unwrap_or_else(|_| Err(Status::deadline_exceeded("the request timed out")))
 }
 
 /// E.164.

@@ -34,13 +34,13 @@ impl Caller {
     pub fn sign(&self, headers: &mut HeaderMap) -> Result<(), Status> {
         if let Some(key) = &self.key {
             let value = HeaderValue::try_from(format!("Bearer {key}"));
-            let mut value = value.map_err(|_| Status::invalid_argument("that is no API key"))?;
+            let mut value = value.map_err(|_| Status::invalid_argument("invalid API key"))?;
             value.set_sensitive(true);
             headers.insert(AUTHORIZATION, value);
         }
         if let Some(tenant) = &self.tenant {
             let value = HeaderValue::try_from(tenant);
-            headers.insert(TENANT_KEY, value.map_err(|_| Status::invalid_argument("that is no name of a tenant"))?);
+            headers.insert(TENANT_KEY, value.map_err(|_| Status::invalid_argument("invalid tenant name"))?);
         }
         Ok(())
     }
@@ -50,7 +50,7 @@ impl Caller {
         let (place, ca) = match router.split_once("://") {
             Some(("https", place)) if self.ca.is_none() => {
                 return Err(Status::invalid_argument(format!(
-                    "{place} needs a file with the CA that the router's certificate is signed by"
+                    "connecting to {place} requires a file with the CA that signed the router's certificate"
                 )));
             }
             Some(("https", place)) => (place, self.ca.clone()),

@@ -61,7 +61,7 @@ pub struct Call {
 impl Connection {
     /// Connects to `http://host:port` or `https://host:port`, for calls of this method.
     pub async fn open(router: &str, caller: &Caller, method: &str) -> Result<Self, Status> {
-        let bad = |_| Status::invalid_argument("that is not the address of a router, such as http://127.0.0.1:7400");
+        let bad = |_| Status::invalid_argument("invalid router address; expected a URL such as http://127.0.0.1:7400");
         let (authority, ca) = caller.place(router)?;
         let uri = Uri::builder().scheme("http").authority(authority).path_and_query(method).build();
         let head = uri.and_then(|uri| {
@@ -154,7 +154,9 @@ impl Call {
             return Ok(false);
         }
         let status = Status::from_header_map(last);
-        Err(status.unwrap_or_else(|| Status::unavailable("something that is no router answered")))
+        Err(status.unwrap_or_else(|| {
+            Status::unavailable("the response has no gRPC status; check that the address is a router's gRPC port")
+        }))
     }
 }
 

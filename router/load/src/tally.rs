@@ -114,12 +114,12 @@ impl Tally {
         verdicts: impl ExactSizeIterator<Item = Verdict>,
     ) -> Result<(), Status> {
         if verdicts.len() != asked.len() {
-            return Err(Status::data_loss("an answer is missing"));
+            return Err(Status::data_loss("a result is missing from the response"));
         }
         let counts = self.answered(asked.len(), begun);
         for (asked, verdict) in asked.iter().zip(verdicts) {
             if verdict != if asked.listed { Verdict::Listed } else { Verdict::Clear } {
-                let fault = || format!("a wrong answer: {verdict:?} where listed is {}", asked.listed);
+                let fault = || format!("wrong verdict: got {verdict:?}, expected listed={}", asked.listed);
                 self.fault.get_or_insert_with(fault);
             }
             if counts {

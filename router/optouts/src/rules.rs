@@ -38,10 +38,10 @@ pub enum Error {
     #[error(transparent)]
     Invalid(#[from] Invalid),
     /// No such rule, or none that this tenant sees.
-    #[error("there is no rule of this id")]
+    #[error("no rule has this ID")]
     Unknown,
     /// A global rule, and another tenant than the default one.
-    #[error("global rules are made and removed by the tenant `default` alone")]
+    #[error("only the `default` tenant can add or remove global rules")]
     Global,
     /// It is not decided, or not everywhere.
     #[error("{why} (request_id {request})")]
@@ -85,7 +85,7 @@ impl Rules {
     /// The rules that a tenant sees, of one type or all, in the order of their ids; and the catalog they are in.
     pub fn list(&self, tenant: TenantId, kind: &str) -> Result<(Arc<CatalogSnapshot>, Vec<Arc<Rule>>), Invalid> {
         if !["", "area_code", "exchange", "prefix", "regex"].contains(&kind) {
-            return Err(Invalid::new("type", "area_code, exchange, prefix or regex"));
+            return Err(Invalid::new("type", "must be area_code, exchange, prefix or regex"));
         }
         let known = self.cluster.known();
         let rules = known.catalog.rules.values().filter(|rule| sees(tenant, rule));

@@ -73,7 +73,7 @@ async fn sweep(cluster: &SharedCluster, shard: ShardId, now_ms: u64) {
                 }
             }
             Ok(other) => {
-                tracing::error!(shard = shard.0, ?other, "a sweep was answered by something else");
+                tracing::error!(shard = shard.0, ?other, "unexpected response to an expiration sweep");
                 return;
             }
             // The next round, or another router, tries again.

@@ -28,6 +28,6 @@ pub fn describe() {
     }
     metrics::describe_counter!("dnc_suppressions_total", "opt-outs added and removed, by outcome");
     metrics::describe_counter!("dnc_exemptions_total", "exemptions granted and revoked, by outcome");
-    metrics::describe_counter!("dnc_swept_total", "suppressions and exemptions that this router's sweeps ended");
-    metrics::describe_gauge!("dnc_rules", "rules in force on this router, by type");
+    metrics::describe_counter!("dnc_swept_total", "expired opt-outs and exemptions removed by this router's sweeps");
+    metrics::describe_gauge!("dnc_rules", "active rules on this router, by type");
 }

@@ -195,7 +195,11 @@ impl RequestContext {
         let limits = &self.stages().limits;
         let max = if self.ticket.0.api == Api::Rest { limits.max_bulk_rest } else { limits.max_bulk_grpc };
         if !(1..=max).contains(&count) {
-            return Err(Invalid::new(field, format!("a bulk has 1 to {max} numbers, this one {count}")).into());
+            return Err(Invalid::new(
+                field,
+                format!("a bulk check must have 1 to {max} numbers, but this one has {count}"),
+            )
+            .into());
         }
         self.ticket.reserve_memory(count * result_bytes)?;
         telemetry::bulk(count);

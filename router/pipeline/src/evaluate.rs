@@ -183,7 +183,7 @@ fn log(lookup: &Lookup<'_>, evaluation: &Evaluation, key: LogKey) {
         debug!(target: TARGET, number = key.of(*number), %verdict, revision = evaluation.revision, "checked");
     }
     for error in lookup.invalid {
-        debug!(target: TARGET, %error, "not a number");
+        debug!(target: TARGET, %error, "invalid phone number");
     }
 }
 

@@ -77,10 +77,10 @@ impl Failure for TooLarge {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TenantError {
     /// There is none.
-    #[error("there is no tenant of this name")]
+    #[error("no tenant has this name")]
     Nobody,
     /// This router cannot say.
-    #[error("this router does not know the tenants yet")]
+    #[error("this router has not loaded the tenants yet; retry shortly")]
     NotYet,
     /// The cluster has no default.
     #[error(

@@ -93,17 +93,21 @@ fn begin() {
 /// What the counters mean, for the exporter.
 pub fn describe() {
     begin();
-    metrics::describe_counter!("dnc_gate_calls_total", "calls at the gate: clear, stopped, or let_pass by a rollout");
+    metrics::describe_counter!(
+        "dnc_gate_calls_total",
+        "calls checked at the gate, by outcome: clear, stopped, or let_pass by a rollout"
+    );
     metrics::describe_counter!("dnc_checks_total", "numbers checked, by verdict and API");
     metrics::describe_histogram!(
         "dnc_check_duration_seconds",
         metrics::Unit::Seconds,
-        "time of one check request, a whole bulk or one batch of a stream"
+        "duration of a single check, a bulk check, or one batch of a stream"
     );
     metrics::describe_histogram!("dnc_bulk_size", "numbers in one bulk check");
-    metrics::describe_counter!("dnc_router_refused_total", "requests and connections beyond what is taken in at once");
+    metrics::describe_counter!("dnc_router_refused_total", "requests and connections rejected by admission limits");
     metrics::describe_counter!(
         "dnc_unauthorized_calls_total",
-        "calls without an API key that allows them: refused, or observed until authentication is required"
+        "requests without a valid API key or permission: `refused`, or `observed` while authentication is not yet \
+         required"
     );
 }

@@ -11,16 +11,16 @@ pub const PREFIX: usize = 5;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadMessage {
     /// What has arrived ends before one does.
-    #[error("the call has no message")]
+    #[error("the request has no message")]
     Missing,
     /// Compressed, which the call's headers do not say.
-    #[error("the message is compressed, and the call does not say how")]
+    #[error("the message is compressed, but the request has no grpc-encoding header")]
     Compressed,
     /// Longer than any that makes sense.
-    #[error("the message is longer than {0} bytes: phone_number or numbers, and all ids, take far less")]
+    #[error("the message is longer than {0} bytes; check the size of phone_number or numbers, and of the IDs")]
     TooLong(usize),
     /// Other bytes than those of a request.
-    #[error("the message is not a request of this method")]
+    #[error("the message is not a valid request for this method")]
     Malformed,
 }
 

@@ -151,7 +151,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin, P: Send + Unpin + 'static> Shortcut<S, P
                 context.waker().wake_by_ref();
             }
         }
-        if self.outgoing.is_stuck() { Err(io::Error::other("the caller takes nothing")) } else { Ok(()) }
+        if self.outgoing.is_stuck() { Err(io::Error::other("the client is not reading responses")) } else { Ok(()) }
     }
 
     /// Ready when more may be said.

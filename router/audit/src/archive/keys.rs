@@ -37,7 +37,7 @@ impl Keys {
         let key = stored
             .split_first_chunk()
             .and_then(|(seed, origin)| SigningKey::new(std::str::from_utf8(origin).ok()?, Role::Log, seed).ok());
-        key.map(Some).ok_or_else(|| self.damaged(SIGNING, "it holds no key"))
+        key.map(Some).ok_or_else(|| self.damaged(SIGNING, "it does not contain a valid key"))
     }
 
     /// Makes one for a log of this name, unless another router has just done so.
@@ -68,7 +68,7 @@ impl Keys {
     pub async fn key(&self, block: &BlockName, generation: u32) -> Result<Key, Error> {
         let path = block.key_path(generation);
         Key::decode(&self.read(&path).await?.ok_or(Error::Overtaken)?)
-            .ok_or_else(|| self.damaged(&path, "it holds no key"))
+            .ok_or_else(|| self.damaged(&path, "it does not contain a valid key"))
     }
 
     /// Writes a generation of a block's key, unless that is there. Whether it was written.
@@ -93,9 +93,8 @@ impl Keys {
         let (name, nonce, ciphertext) = self.sealed(path, &file)?;
         match self.ring.open(&named(path), nonce, ciphertext) {
             Some(key) => Ok(Some(key.to_vec())),
-            None => {
-                Err(self.damaged(path, &format!("no key of the key file opens it; it was sealed with key {name:08x}")))
-            }
+            None => Err(self
+                .damaged(path, &format!("no key in the key file decrypts it; it was encrypted with key {name:08x}"))),
         }
     }
 
@@ -107,7 +106,7 @@ impl Keys {
             let (nonce, ciphertext) = rest.split_first_chunk()?;
             Some((u32::from_be_bytes(*name), *nonce, ciphertext))
         };
-        parts().ok_or_else(|| self.damaged(path, "it is not as it was written"))
+        parts().ok_or_else(|| self.damaged(path, "its format or checksum is invalid"))
     }
 
     fn damaged(&self, path: &str, why: &str) -> Error {

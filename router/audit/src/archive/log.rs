@@ -46,13 +46,13 @@ pub async fn read(place: &Place, tile: Tile, path: fn(Tile) -> String) -> Result
 /// The entries of a bundle, as many as its tile has hashes.
 pub fn entries(bundle: &[u8], tile: Tile) -> Result<Vec<&[u8]>, Error> {
     let entries = tiles::entries(bundle).and_then(|all| Some(all.get(..tile.width as usize)?.to_vec()));
-    entries.ok_or_else(|| Error::damaged(tile.bundle_path(), "it does not hold its entries"))
+    entries.ok_or_else(|| Error::damaged(tile.bundle_path(), "its entries are missing or malformed"))
 }
 
 async fn hashes(place: &Place, tile: Tile) -> Result<Vec<Hash>, Error> {
     let bytes = read(place, tile, Tile::path).await?;
     let hashes = bytes.as_chunks().0.get(..tile.width as usize);
-    hashes.map(<[Hash]>::to_vec).ok_or_else(|| Error::damaged(tile.path(), "it is too short"))
+    hashes.map(<[Hash]>::to_vec).ok_or_else(|| Error::damaged(tile.path(), "it is truncated"))
 }
 
 /// The edge of a tree, if the place has that tree.
@@ -62,9 +62,7 @@ pub async fn edge(place: &Place, tree: &Tree) -> Result<Edge, Error> {
     let last = Tile::holding(0, tree.size, tree.size);
     let bundle = if last.width > 0 { read(place, last, Tile::bundle_path).await? } else { Vec::new() };
     let edge = Edge::of(tree, tiles, &entries(&bundle, last)?);
-    edge.ok_or_else(|| {
-        Error::damaged("tile/", format!("its last files are not those of the log at {} entries", tree.size))
-    })
+    edge.ok_or_else(|| Error::damaged("tile/", format!("its last files do not match the log at {} entries", tree.size)))
 }
 
 // === impl Log ===
@@ -129,7 +127,10 @@ impl Log {
         let bundle = read(&self.place, tile, Tile::bundle_path).await?;
         let entry = entries(&bundle, tile)?[(index % WIDTH) as usize];
         if merkle::leaf(entry) != leaf {
-            return Err(Error::damaged(tile.bundle_path(), format!("entry {index} is not the log's")));
+            return Err(Error::damaged(
+                tile.bundle_path(),
+                format!("entry {index} does not match its hash in the log"),
+            ));
         }
         Ok(Some(String::from_utf8_lossy(entry).into_owned()))
     }
@@ -163,7 +164,7 @@ impl Log {
         while let Some(tile) = below.pop() {
             let read = hashes(&self.place, tile).await?;
             if merkle::root(&read) != known[(tile.index % WIDTH) as usize] {
-                return Err(Error::damaged(tile.path(), "it is not the log's"));
+                return Err(Error::damaged(tile.path(), "its hashes do not match the log"));
             }
             known = read.into();
             let mut full = self.full.lock();

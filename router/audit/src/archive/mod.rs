@@ -55,7 +55,11 @@ impl Archive {
         let place = Place::at("audit.place", &options.place, reaching)?;
         let ring = Keyring::load(&options.key_file)?;
         if ring.is_empty() {
-            return Err(Invalid::new("audit.key_file", "is needed with audit.place: records hold phone numbers").into());
+            return Err(Invalid::new(
+                "audit.key_file",
+                "is required with audit.place, because audit records contain phone numbers",
+            )
+            .into());
         }
         let keys = match options.keys_place.as_str() {
             "" => place.within(KEYS),

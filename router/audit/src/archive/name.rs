@@ -91,6 +91,6 @@ impl FromStr for RecordId {
         let read =
             || text.split_once(':').and_then(|(index, row)| Some(RecordId(index.parse().ok()?, row.parse().ok()?)));
         let id = read().filter(|_| !text.contains('+'));
-        id.ok_or_else(|| Invalid::new("id", "must be the id of a record, such as 12:5"))
+        id.ok_or_else(|| Invalid::new("id", "must be a record ID, such as 12:5"))
     }
 }

@@ -44,7 +44,7 @@ enum Store {
 impl Place {
     /// The place of a setting: `file:///folder`, or `s3://bucket/path` with the environment's keys.
     pub fn at(setting: &'static str, url: &str, reaching: &SyncOptions) -> Result<Place, Invalid> {
-        let none = || Invalid::new(setting, "must be file:///folder or s3://bucket/path");
+        let none = || Invalid::new(setting, "must be file:///directory or s3://bucket/path");
         let location = Location::parse(url).map_err(|_| none())?;
         match location.scheme() {
             "file" => Ok(Place::folder(&location.url().to_file_path().map_err(|()| none())?)),
@@ -135,7 +135,7 @@ impl Place {
             }
             Ok(())
         };
-        self.work("tidy up", WRITING, in_folder, async |_, _| Ok(())).await.map(drop)
+        self.work("clean up", WRITING, in_folder, async |_, _| Ok(())).await.map(drop)
     }
 
     async fn put(&self, path: &str, bytes: Vec<u8>, replaces: bool) -> Result<bool, Error> {
@@ -149,7 +149,8 @@ impl Place {
             }
         };
         let written = self.work("write", path, move |root, path| put(root, path, &copy, replaces), in_bucket).await?;
-        written.ok_or_else(|| self.failed("write", path, "there is no such folder or bucket; make it first".into()))
+        written
+            .ok_or_else(|| self.failed("write", path, "the directory or bucket does not exist; create it first".into()))
     }
 
     /// Does something with a path, within the time. None if it is not there.
@@ -180,7 +181,7 @@ impl Place {
                 }
             }
         };
-        let done = timeout(LIMIT, work).await.unwrap_or_else(|_| Err("it took too long".into()));
+        let done = timeout(LIMIT, work).await.unwrap_or_else(|_| Err("timed out".into()));
         done.map_err(|why| self.failed(doing, path, why))
     }
 

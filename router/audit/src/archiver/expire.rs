@@ -58,7 +58,7 @@ impl Archiver {
         for (name, generations) in blocks.iter().filter(|(name, _)| name.index < before) {
             self.archive.delete(name, generations).await?;
         }
-        tracing::info!(tenant, %day, blocks = blocks.len(), "records of the audit log have expired");
+        tracing::info!(tenant, %day, blocks = blocks.len(), "expired audit records deleted");
         Ok(())
     }
 }

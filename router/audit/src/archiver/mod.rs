@@ -135,7 +135,7 @@ impl Archiver {
         let is_early = matches!(failed, Some(Error::NotReady | Error::Change(_)))
             && self.cluster.known().catalog.audit.log.is_none();
         if is_new && !now.is_empty() && !is_early {
-            tracing::warn!("records are not archived: {now}");
+            tracing::warn!("failed to archive audit records: {now}");
         }
     }
 
@@ -162,7 +162,7 @@ impl Archiver {
             if let Err(why) = self.expire(clock::today()).await
                 && self.cluster.known().catalog.audit.log.is_some()
             {
-                tracing::warn!(%why, "let records of the audit log expire");
+                tracing::warn!(%why, "failed to delete expired audit records");
             }
             sleep(EXPIRE_EVERY).await;
         }

@@ -56,7 +56,7 @@ impl Archiver {
         place.write(OWNER, format!("{cluster}\n").into()).await?;
         let change = Change::OpenAudit { key: key.public().to_string() };
         let (_, known) = decide::propose(&self.cluster, &change, decide::deadline()).await?;
-        tracing::info!(key = %key.public(), "the audit log is open");
+        tracing::info!(key = %key.public(), "audit log opened");
         Ok(Opened { key, since: known.catalog.audit.log.as_ref().ok_or(Error::Closed)?.since, cluster })
     }
 
@@ -83,7 +83,7 @@ impl Archiver {
         let edge = match log::edge(place, &head.before).await {
             Err(Error::Damaged { .. }) if head.since != opened.since => return Log::at(place, published).await,
             Err(Error::Damaged { .. }) => {
-                let why = format!("the log has {} entries, and the archive only {}", decided.size, has.size);
+                let why = format!("the log has {} entries, but the archive has only {}", decided.size, has.size);
                 return Err(Error::damaged(CHECKPOINT, why));
             }
             edge => edge?,

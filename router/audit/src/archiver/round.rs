@@ -77,7 +77,7 @@ impl Archiver {
             head.drained_ms = if is_drained { now } else { head.drained_ms };
             log = self.append(&mut head, log, &opened, blocks, &said).await?;
             let gaps = said.iter().filter_map(|said| if let Statement::Gap(gap) = said { Some(gap) } else { None });
-            telemetry::gaps(gaps.inspect(|gap| tracing::warn!("a gap in the audit log: {gap}")).count() as u64);
+            telemetry::gaps(gaps.inspect(|gap| tracing::warn!("gap in the audit log: {gap}")).count() as u64);
         }
         telemetry::archived(if is_drained { now } else { head.drained_ms });
         self.forget(&to_trim, &head).await;

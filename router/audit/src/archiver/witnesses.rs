@@ -32,12 +32,15 @@ pub async fn cosigned(witnesses: &[Witness], log: &Log) -> (Checkpoint, Vec<Stri
     let answers = join_all(witnesses.iter().map(|witness| tokio::time::timeout(LIMIT, witness.ask(log)))).await;
     let (mut checkpoint, mut missing) = (log.checkpoint().clone(), Vec::new());
     for (Witness { key, .. }, answer) in witnesses.iter().zip(answers) {
-        let signed = answer.unwrap_or_else(|_| Err("it does not answer in time".into())).and_then(|lines| {
-            checkpoint.take_cosignature(key, &lines).then_some(()).ok_or("its answer is not signed by its key".into())
+        let signed = answer.unwrap_or_else(|_| Err("the request timed out".into())).and_then(|lines| {
+            checkpoint
+                .take_cosignature(key, &lines)
+                .then_some(())
+                .ok_or("the response is not signed with the witness's key".into())
         });
         telemetry::witness(key.name(), signed.is_ok());
         if let Err(why) = signed {
-            tracing::warn!(witness = key.name(), "a witness does not sign the audit log: {why}");
+            tracing::warn!(witness = key.name(), "witness did not co-sign the checkpoint: {why}");
             missing.push(key.name().into());
         }
     }
@@ -51,12 +54,14 @@ impl Witness {
     pub fn parse(setting: &str, reaching: &SyncOptions) -> Result<Witness, Invalid> {
         let bad = |why: &str| Invalid::new("audit.witnesses", why);
         let (key, url) =
-            setting.trim().split_once(' ').ok_or_else(|| bad("each is a public key, a space, and a URL"))?;
+            setting.trim().split_once(' ').ok_or_else(|| bad("each entry must be a public key, a space and a URL"))?;
         let key = key.parse().ok().filter(|key: &PublicKey| key.role() == Role::Witness);
         let url = Url::parse(&format!("{}/{}", url.trim().trim_end_matches('/'), witness::PATH)).ok();
         Ok(Witness {
-            key: key.ok_or_else(|| bad("a key is not that of a witness"))?,
-            url: url.filter(|url| url.scheme().starts_with("http")).ok_or_else(|| bad("a URL is not one of HTTP"))?,
+            key: key.ok_or_else(|| bad("each key must be a witness public key"))?,
+            url: url
+                .filter(|url| url.scheme().starts_with("http"))
+                .ok_or_else(|| bad("each URL must be an http:// or https:// URL"))?,
             client: client(reaching).map_err(|why| bad(&why.to_string()))?,
             knows: AtomicU64::new(0),
         })
@@ -74,18 +79,21 @@ impl Witness {
                     return Ok(answer);
                 }
                 (StatusCode::CONFLICT, Ok(size)) if size > log.size() => {
-                    return Err(format!("it has signed the log at {size} entries, and the archive has {}", log.size()));
+                    return Err(format!(
+                        "the witness has signed the log at {size} entries, but the archive has only {}",
+                        log.size()
+                    ));
                 }
                 (StatusCode::CONFLICT, Ok(size)) => old = size,
                 (StatusCode::UNPROCESSABLE_ENTITY, _) => return Err(witness::Refusal::Inconsistent.to_string()),
-                (status, _) => return Err(format!("it answers {status}")),
+                (status, _) => return Err(format!("the witness returned {status}")),
             }
         }
-        Err("it does not agree on what it has signed".into())
+        Err("the witness keeps reporting a conflict about the log size that it last signed".into())
     }
 
     async fn post(&self, request: String) -> Result<(StatusCode, String), String> {
-        let failed = |why: reqwest::Error| format!("it cannot be reached: {}", why.without_url());
+        let failed = |why: reqwest::Error| format!("the witness is unreachable: {}", why.without_url());
         let mut response = self.client.post(self.url.clone()).body(request).send().await.map_err(failed)?;
         let mut answer = Vec::new();
         while answer.len() < MAX_ANSWER

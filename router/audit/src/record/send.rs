@@ -101,7 +101,7 @@ impl Sender {
             if is_done {
                 return;
             }
-            tracing::debug!(shard = shard.0, ?written, "records wait");
+            tracing::debug!(shard = shard.0, ?written, "failed to replicate audit records; retrying");
             if matches!(written, Err(WriteError::Unknown(_))) {
                 limit = (limit * 2).min(MAX_ATTEMPT);
             }

@@ -79,7 +79,7 @@ async fn an_archive_that_is_an_older_copy_or_another_folder_is_not_added_to() {
     }
     copy(&desk.path("old"), &desk.path("archive"));
     let refused = desk.search(of_number(ANN)).await.expect_err("refused").to_string();
-    assert!(refused.contains("the log has 4 entries, and the archive only 2"), "{refused}");
+    assert!(refused.contains("the log has 4 entries, but the archive has only 2"), "{refused}");
     assert!(!desk.audit.verify().await.expect("verified").intact);
 
     let elsewhere = tempfile::tempdir().expect("a folder");

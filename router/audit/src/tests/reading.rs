@@ -61,7 +61,7 @@ async fn pages_and_filters_find_each_record_once() {
     }
     let refused =
         desk.search(v1::AuditFilter { from: "2026-12-11 14:40".into(), ..bob() }).await.expect_err("no offset");
-    assert!(refused.to_string().starts_with("from: must be a day"), "{refused}");
+    assert!(refused.to_string().starts_with("from: must be a date"), "{refused}");
 }
 
 #[tokio::test]
@@ -144,5 +144,5 @@ async fn a_report_counts_records_and_names_the_calls_without_a_fitting_check() {
         calls: vec![call(ANN), v1::MadeCall { called_at: time(now_ms() + DAY_MS), ..call(BOB) }],
     };
     let refused = desk.audit.report_calls(DEFAULT_TENANT_ID, early, LONG).await.expect_err("refused");
-    assert_eq!(refused.to_string(), "calls: call 1: called_at: lies in the future");
+    assert_eq!(refused.to_string(), "calls: call 1: called_at: must not be in the future");
 }

@@ -58,7 +58,7 @@ async fn an_older_copy_and_a_rewritten_log_are_refused_with_a_checkpoint_of_befo
     desk.archive().await;
     desk.check(&[BOB]).await;
     desk.archive().await;
-    assert!(desk.verify(&[&seen]).await.faults[0].contains("does not begin with"));
+    assert!(desk.verify(&[&seen]).await.faults[0].contains("does not start with"));
 }
 
 #[tokio::test]

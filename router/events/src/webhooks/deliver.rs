@@ -67,12 +67,12 @@ impl Delivery {
             Err(Error::OtherCluster) => "it was restored from a backup".into(),
             Err(_) => return,
         };
-        tracing::warn!(webhook = self.name, tenant = self.tenant.0, "a webhook is paused: {why}");
+        tracing::warn!(webhook = self.name, tenant = self.tenant.0, "pausing webhook: {why}");
         let direction = Direction::Outbound(Outbound { paused: Some(why), ..self.to });
         let webhook = Box::new(Webhook { edition: self.webhook.edition + 1, direction, ..self.webhook });
         let change = Change::SetWebhook { tenant: self.tenant, name: self.name, webhook };
         if let Err(why) = decide::propose(&self.webhooks.cluster, &change, decide::deadline()).await {
-            tracing::warn!(%why, "pause a webhook");
+            tracing::warn!(%why, "failed to pause webhook");
         }
     }
 

@@ -22,14 +22,16 @@ const OVERLAP_MS: u64 = 86_400_000;
 
 /// Refuses a field that is given, and means nothing for a webhook of this direction.
 fn refuse(field: &'static str, is_given: bool, direction: &str) -> Result<(), Invalid> {
-    if is_given { Err(Invalid::new(field, format!("is for {direction} webhooks"))) } else { Ok(()) }
+    if is_given { Err(Invalid::new(field, format!("applies only to {direction} webhooks"))) } else { Ok(()) }
 }
 
 fn filter(asked: v1::EventFilter) -> Result<EventFilter, Error> {
     if Filter::read(&asked, true)?.wants(Kind::Check) {
-        return Err(
-            Invalid::new("event_types", "checks are not sent to webhooks: subscribe, or read the audit log").into()
-        );
+        return Err(Invalid::new(
+            "event_types",
+            "check events are not sent to webhooks; subscribe to the event stream, or read the audit log",
+        )
+        .into());
     }
     let v1::EventFilter { event_types, phone_patterns, providers, severities } = asked;
     Ok(EventFilter { event_types, phone_patterns, providers, severities })

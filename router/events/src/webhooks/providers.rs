@@ -45,10 +45,10 @@ pub fn url(provider: Provider, given: String) -> Result<String, Invalid> {
     let is_url = given.len() <= 1_024 && Url::parse(&given).is_ok_and(|url| url.scheme().starts_with("http"));
     match provider {
         Provider::Twilio if !is_url => {
-            Err(Invalid::new("url", "must be the URL that Twilio calls, as it is entered there"))
+            Err(Invalid::new("url", "must be the webhook URL exactly as configured in Twilio"))
         }
         Provider::Telnyx | Provider::Bandwidth if !given.is_empty() => {
-            Err(Invalid::new("url", "is not needed for this provider"))
+            Err(Invalid::new("url", "must be omitted for this provider"))
         }
         _ => Ok(given),
     }
@@ -63,7 +63,7 @@ pub fn check_secret(provider: Provider, secret: &str) -> Result<(), Invalid> {
         }
         Provider::Bandwidth => (
             secret.split_once(':').is_some_and(|(_, password)| !password.is_empty()),
-            "user:password, as they are set at Bandwidth",
+            "user:password, as configured in Bandwidth",
         ),
     };
     if is_one && secret.len() <= 1_024 { Ok(()) } else { Err(Invalid::new("secret", format!("must be {what}"))) }
@@ -114,7 +114,7 @@ impl Request<'_> {
 
     /// The messages in it that people have sent. Reports on those that were sent to them come the same way.
     pub(super) fn texts(self, provider: Provider) -> Result<Vec<Text>, Invalid> {
-        let unreadable = || Invalid::new("body", format!("is not what {} sends", provider.as_str()));
+        let unreadable = || Invalid::new("body", format!("is not a valid {} payload", provider.as_str()));
         let json = || serde_json::from_slice::<Value>(self.body).map_err(|_| unreadable());
         match provider {
             Provider::Twilio => {

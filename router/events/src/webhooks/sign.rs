@@ -17,7 +17,7 @@ pub fn key(secret: &str) -> Result<hmac::Key, Invalid> {
     let bytes = secret.strip_prefix(PREFIX).and_then(|text| STANDARD.decode(text).ok());
     let key =
         bytes.filter(|bytes| (24..=64).contains(&bytes.len())).map(|bytes| hmac::Key::new(hmac::HMAC_SHA256, &bytes));
-    key.ok_or_else(|| Invalid::new("secret", "must be whsec_ and 24 to 64 bytes in base64"))
+    key.ok_or_else(|| Invalid::new("secret", "must be whsec_ followed by 24 to 64 bytes in base64"))
 }
 
 /// The header `webhook-signature`: one signature for each key.

@@ -14,8 +14,8 @@ use reqwest::{Client, RequestBuilder, Url, redirect};
 /// Time for one request.
 const LIMIT: Duration = Duration::from_secs(15);
 const MAX_URL: usize = 1_024;
-const NOT_ALLOWED: &str =
-    "must be https:// and a public address, unless the routers' setting events.private_targets names its network";
+const NOT_ALLOWED: &str = "must be an https:// URL with a public address, unless its network is listed in the router \
+    setting events.private_targets";
 
 /// What is not reachable from everywhere, by IANA's registries of special addresses; with tunnels that lead to IPv4.
 static SPECIAL: LazyLock<Vec<IpNet>> = LazyLock::new(|| {
@@ -51,7 +51,7 @@ impl Targets {
         let url = Url::parse(url).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
         let url = url.ok_or_else(|| Invalid::new("url", "must be a URL, such as https://crm.example/dnc"))?;
         if !url.username().is_empty() || url.password().is_some() {
-            return Err(Invalid::new("url", "must hold no user and no password: requests are signed"));
+            return Err(Invalid::new("url", "must not contain a username or password; requests are signed instead"));
         }
         let (allowed, _) = self.of(&url);
         let is_allowed = match url.host_str().unwrap_or_default().trim_matches(['[', ']']).parse() {

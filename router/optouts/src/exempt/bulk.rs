@@ -43,10 +43,13 @@ impl Exemptions {
         check_count("items", bulk.items.len())?;
         let read = |(position, mut grant): (usize, Grant)| {
             if !grant.request_id.is_empty() {
-                return Err(Invalid::new("request_id", "items are named by the request's own request_id"));
+                return Err(Invalid::new("request_id", "must not be set on an item; set it on the bulk request"));
             }
             if grant.force {
-                return Err(Invalid::new("force", "is for one number at a time: a file does not know what came later"));
+                return Err(Invalid::new(
+                    "force",
+                    "is not allowed in a bulk request, which could override later opt-outs; force one number at a time",
+                ));
             }
             if grant.source.is_empty() {
                 grant.source.clone_from(&bulk.source);
@@ -64,7 +67,7 @@ impl Exemptions {
         account("grant", &answer);
         let noted = self.note_import(tenant, &bulk.source).await;
         noted.map_err(|why| Error::Stopped {
-            why: format!("the date of the import was not recorded: {why}"),
+            why: format!("failed to record the import date: {why}"),
             done: answer.acknowledged(),
         })?;
         Ok(answer)
@@ -189,5 +192,5 @@ fn account(op: &'static str, answer: &BulkAnswer) {
     let (items, done) = (answer.items.len() as u64, answer.acknowledged());
     telemetry::exemptions(op, true, done);
     telemetry::exemptions(op, false, items - done);
-    tracing::info!(op, write = %answer.request, items, not_done = items - done, "exemptions in bulk");
+    tracing::info!(op, write = %answer.request, items, not_done = items - done, "bulk exemption request finished");
 }

@@ -62,7 +62,7 @@ pub enum Error {
     #[error(transparent)]
     Refused(ShardRefusal),
     /// Nothing was written.
-    #[error("{why}; nothing was changed, try again (request_id {request_id})")]
+    #[error("{why}; nothing was changed, so it is safe to retry (request_id {request_id})")]
     NotDone {
         /// What it failed of.
         why: String,
@@ -70,19 +70,22 @@ pub enum Error {
         request_id: RequestId,
     },
     /// It may have been written.
-    #[error("not confirmed in time: it may have been done; repeating the request with request_id {request_id} is safe")]
+    #[error(
+        "the write was not confirmed in time and may have been applied; it is safe to retry with request_id \
+         {request_id}"
+    )]
     Unknown {
         /// Names the request.
         request_id: RequestId,
     },
     /// The catalog is not here yet.
-    #[error("this router does not know the cluster yet; nothing was changed, try again")]
+    #[error("this router has not loaded the catalog yet; nothing was changed, so it is safe to retry")]
     NotReady,
     /// A question that was not answered.
     #[error("{0}; try again")]
     Unanswered(#[from] QueryError),
     /// The shard answered what it should not have.
-    #[error("the shard gave an unexpected answer")]
+    #[error("the shard returned an unexpected response")]
     Unexpected,
 }
 
@@ -118,12 +121,13 @@ pub fn check_exemption(grant: Grant) -> Result<(PhoneNumber, Ground), Invalid> {
 fn read(mut grant: Grant, id: RequestId, tenant: TenantId) -> Result<(PhoneNumber, Exemption), Invalid> {
     let number = number(&grant.phone_number)?;
     let ground = ground(&grant.ground)?;
-    let since: Date = grant.since.parse().map_err(|_| Invalid::new("since", "must be a day, YYYY-MM-DD"))?;
+    let since: Date = grant.since.parse().map_err(|_| Invalid::new("since", "must be a date in YYYY-MM-DD format"))?;
     if since > latest_today() {
         return Err(Invalid::new("since", "must not be in the future"));
     }
     if ground.is_placeholder(since) {
-        let why = format!("{since} is a placeholder, or consent from before the TCPA of 1991; give the real date");
+        let why =
+            format!("{since} is a placeholder date, or a consent date before the TCPA of 1991; use the actual date");
         return Err(Invalid::new("since", why));
     }
     Invalid::require("granted_by", &grant.granted_by, MAX_ID_BYTES)?;
@@ -312,7 +316,7 @@ impl Exemptions {
 /// The exemptions that a caller named.
 fn named(exemption_ids: &[String]) -> Result<Vec<RequestId>, Invalid> {
     if exemption_ids.len() > MAX_NAMED {
-        return Err(Invalid::new("exemption_ids", format!("more than {MAX_NAMED}")));
+        return Err(Invalid::new("exemption_ids", format!("must have at most {MAX_NAMED} items")));
     }
     let read = |text: &String| text.parse().map_err(|why: BadRequestId| Invalid::new("exemption_ids", why.to_string()));
     exemption_ids.iter().map(read).collect()

@@ -55,6 +55,6 @@ fn ranges(question: &SearchExemptionsRequest) -> Result<Vec<Range>, Invalid> {
             let number = number(text).map_err(|why| Invalid::new("number", why.detail))?.to_u64();
             Ok(vec![(number, number)])
         }
-        _ => Err(Invalid::new("search", "one of number and prefix at most")),
+        _ => Err(Invalid::new("search", "specify number or prefix, not both")),
     }
 }

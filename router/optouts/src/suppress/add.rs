@@ -61,7 +61,7 @@ impl Suppressions {
             ShardReply::Suppressed { id, exemptions_ended } => (id, exemptions_ended),
             _ => return Err(Error::Unexpected),
         };
-        self.log(&target, "suppression added");
+        self.log(&target, "opt-out added");
         Ok(Added { id, number, registry: target.registry_name, exemptions_ended, note })
     }
 }

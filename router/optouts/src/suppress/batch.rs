@@ -91,7 +91,7 @@ impl Suppressions {
         let mut todo = vec![batch];
         while let Some(mut batch) = todo.pop() {
             if Instant::now() >= deadline {
-                let outcome = Outcome::NotDone("not begun in time".into());
+                let outcome = Outcome::NotDone("timed out before the write started".into());
                 written.outcomes.extend(batch.into_iter().map(|item| (item.at, outcome.clone())));
                 continue;
             }

@@ -84,7 +84,7 @@ impl Suppressions {
         for (position, addition) in bulk.items.into_iter().enumerate() {
             let read = || -> Result<command::Addition, Invalid> {
                 if !addition.request_id.is_empty() {
-                    return Err(Invalid::new("request_id", "items are named by the request's own request_id"));
+                    return Err(Invalid::new("request_id", "must not be set on an item; set it on the bulk request"));
                 }
                 let registry = open(&known, tenant, named(&addition.registry));
                 let registry = registry.map_err(|why| Invalid::new("registry", why.to_string()))?.id;
@@ -166,7 +166,7 @@ impl Suppressions {
         let done = if Instant::now() < target.deadline {
             self.release(tenant, target, which, why).await
         } else {
-            Err(Error::NotDone { why: "not begun in time".into(), request_id: target.request })
+            Err(Error::NotDone { why: "timed out before the write started".into(), request_id: target.request })
         };
         let number = Some(target.number);
         let item = |outcome| BulkItem::new(outcome, None, number);
@@ -200,7 +200,7 @@ impl BulkAnswer {
             not_done += u64::from(item.outcome != Outcome::Acknowledged);
             telemetry::suppression(op, word);
         }
-        tracing::info!(op, write = %self.request, items = self.items.len(), not_done, "suppressions in bulk");
+        tracing::info!(op, write = %self.request, items = self.items.len(), not_done, "bulk opt-out request finished");
     }
 }
 
@@ -218,5 +218,5 @@ pub fn check_count(field: &'static str, count: usize) -> Result<(), Invalid> {
     if (1..=MAX_BULK).contains(&count) {
         return Ok(());
     }
-    Err(Invalid::new(field, format!("must be 1 to {MAX_BULK}")))
+    Err(Invalid::new(field, format!("must have 1 to {MAX_BULK} items")))
 }

@@ -38,7 +38,7 @@ impl Cursor {
 
     /// Reads what [`Cursor::write`] wrote for the same search.
     pub fn read(text: &str, key: &[u8; 32], search: &[u8]) -> Result<Cursor, Invalid> {
-        let bad = || Invalid::new("cursor", "is not one that this search gave");
+        let bad = || Invalid::new("cursor", "must be a cursor returned by the same search");
         if text.len() > MAX_CHARS {
             return Err(bad());
         }

@@ -88,7 +88,7 @@ pub fn request_id(given: &str) -> Result<RequestId, Invalid> {
 
 /// A point in time, milliseconds since 1970.
 pub fn time(field: &'static str, text: &str) -> Result<u64, Invalid> {
-    let bad = || Invalid::new(field, "must be a time as in RFC 3339, such as 2027-01-31T12:00:00Z, after 1970");
+    let bad = || Invalid::new(field, "must be an RFC 3339 time in 1970 or later, such as 2027-01-31T12:00:00Z");
     let time: Timestamp = text.parse().map_err(|_| bad())?;
     u64::try_from(time.as_millisecond()).map_err(|_| bad())
 }
@@ -112,9 +112,12 @@ pub fn origin(text: &str) -> Result<Origin, Invalid> {
 fn long_enough(field: &'static str, end_ms: u64, now_ms: u64) -> Result<u64, Invalid> {
     let earliest = now_ms + LEAST_MS;
     if end_ms + SHORT_MS < earliest {
-        let why = "what a consumer asked for holds for five years at least (47 CFR 64.1200(d)(6))";
+        let why = "a consumer's opt-out must be honored for at least 5 years (47 CFR 64.1200(d)(6))";
         let until = shown_time(earliest);
-        return Err(Invalid::new(field, format!("{why}: until {until} or without an end; `force` lets it end sooner")));
+        return Err(Invalid::new(
+            field,
+            format!("{why}; use {until} or later, omit the expiration, or set `force` to allow an earlier one"),
+        ));
     }
     Ok(end_ms.max(earliest))
 }
@@ -122,7 +125,10 @@ fn long_enough(field: &'static str, end_ms: u64, now_ms: u64) -> Result<u64, Inv
 /// For which calls it holds.
 pub fn scope(text: &str) -> Result<Scope, Invalid> {
     let bad = || {
-        Invalid::new("scope", format!("must be tenant, brand NAME or campaign NAME, of at most {MAX_ID_BYTES} bytes"))
+        Invalid::new(
+            "scope",
+            format!("must be tenant, brand NAME or campaign NAME, with a name of at most {MAX_ID_BYTES} bytes"),
+        )
     };
     let text = text.trim();
     if text.is_empty() || text.eq_ignore_ascii_case("tenant") {
@@ -158,7 +164,7 @@ pub fn ends(at: &str, in_seconds: Option<u64>, now_ms: u64) -> Result<Option<u64
         ("", Some(_)) => {
             return Err(Invalid::new("expires_in", format!("must be 1 to {MAX_EXPIRES_IN} seconds")));
         }
-        (_, Some(_)) => return Err(Invalid::new("expires_in", "cannot be given together with expires_at")),
+        (_, Some(_)) => return Err(Invalid::new("expires_in", "cannot be combined with expires_at")),
     };
     if end <= now_ms {
         return Err(Invalid::new("expires_at", "must not be in the past"));

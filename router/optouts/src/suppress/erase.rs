@@ -13,18 +13,21 @@ use super::target::shard;
 use super::{Erasure, Error, Suppressions, entry, new_request, outcome_of};
 use crate::telemetry;
 
-const OPT_OUT: &str =
-    "it keeps the number from being called; left of it are its times, its scope and whether the person asked for it";
+const OPT_OUT: &str = "an active opt-out keeps the number from being called; only its timestamps, scope and origin \
+    (consumer or company) remain";
 const EXEMPTION: &str =
-    "it says that the number may be called, and its proof is yours to keep; revoke it, and erase again";
-const PAST: &str = "removed opt-outs and ended exemptions, of which only the times are left: so neither an older purchase nor a repeated \
-                    request brings back what had ended";
-const UNKNOWN_LISTS: &str = "not all lists were asked in time; --dry-run tells which name the number";
-const LIST: &str = "a list names the number and nothing of the person; it ends when its source leaves it out";
+    "an active exemption allows calls to the number, so you must keep its proof; revoke it, then erase again";
+const PAST: &str = "only the timestamps of removed opt-outs and ended exemptions remain, so that an older purchase or \
+    a retried request cannot reinstate them";
+const UNKNOWN_LISTS: &str =
+    "not all lists could be checked in time; repeat the request as a dry run to see which lists contain the number";
+const LIST: &str = "the list contains only the number, and no other personal data; the number stays until the list's \
+    source removes it";
 const RULE: &str = "a pattern that matches the number";
-const AUDIT: &str = "its checks, changes and calls are evidence, and are kept as the tenant's policy says; `dnc audit erase` removes them";
-const BACKUP: &str = "each holds what was kept when it was made, until it is deleted; after a restore, erase again";
-const DISK: &str = "nodes overwrite what was deleted when they next tidy up their logs and files";
+const AUDIT: &str = "audit records of checks, changes and calls are evidence, kept under the tenant's retention \
+    policy; `dnc audit erase` removes them";
+const BACKUP: &str = "existing backups keep the data until they are deleted; after a restore, erase again";
+const DISK: &str = "deleted data stays on disk until the nodes next compact their logs and files";
 
 // === impl Suppressions ===
 

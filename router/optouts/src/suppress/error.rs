@@ -15,25 +15,32 @@ pub enum Error {
     #[error(transparent)]
     Invalid(#[from] Invalid),
     /// Items of a bulk are wrong; nothing was written.
-    #[error("{} of the items are wrong, the first at position {}: nothing was written", .0.len(), .0.first().map_or(0, |fault| fault.position))]
+    #[error(
+        "invalid items: {}, the first at position {}; nothing was written",
+        .0.len(),
+        .0.first().map_or(0, |fault| fault.position)
+    )]
     Malformed(Vec<Fault>),
     /// No such registry, or that of another tenant.
-    #[error("there is no registry of this name")]
+    #[error("no registry has this name")]
     UnknownRegistry,
     /// A registry that comes as lists.
-    #[error("a registry of type {0} is loaded from lists, its entries are not changed one by one")]
+    #[error("a registry of type {0} is loaded from list files and has no individual entries")]
     BulkRegistry(RegistryKind),
     /// A registry that takes no more entries; those that it has still list.
-    #[error("this registry is {0}: it takes no new entries; those that it has still list their numbers")]
+    #[error("this registry is {0} and accepts no new entries; its existing entries still apply")]
     Closed(&'static str),
     /// A removal that does not say which of them it means.
-    #[error("entries of several scopes stand: {}; say which one to remove by `scope`, or `all`", .0.join(", "))]
+    #[error(
+        "the number has active opt-outs in several scopes: {}; set `scope` to the one to remove, or to `all`",
+        .0.join(", ")
+    )]
     SeveralScopes(Vec<String>),
     /// The shard says no.
     #[error(transparent)]
     Refused(ShardRefusal),
     /// Nothing was written.
-    #[error("{why}; nothing was changed, try again (request_id {request_id})")]
+    #[error("{why}; nothing was changed, so it is safe to retry (request_id {request_id})")]
     NotDone {
         /// What it failed of.
         why: String,
@@ -42,21 +49,21 @@ pub enum Error {
     },
     /// It may have been written.
     #[error(
-        "not confirmed in time: it may have been done; \
-         repeating the request with request_id {request_id} is safe"
+        "the write was not confirmed in time and may have been applied; it is safe to retry with request_id \
+         {request_id}"
     )]
     Unknown {
         /// Names the request.
         request_id: RequestId,
     },
     /// The same of one that needs no id to be repeated.
-    #[error("not confirmed in time: it may have been done; repeating the request is safe")]
+    #[error("the write was not confirmed in time and may have been applied; it is safe to retry")]
     Unconfirmed,
     /// Not all members of the cluster can do it yet.
     #[error(transparent)]
     Early(Refusal),
     /// The catalog is not here yet.
-    #[error("this router does not know the cluster yet; nothing was changed, try again")]
+    #[error("this router has not loaded the catalog yet; nothing was changed, so it is safe to retry")]
     NotReady,
     /// A question that was not answered.
     #[error("{0}; try again")]
@@ -67,7 +74,7 @@ pub enum Error {
     )]
     Busy(usize),
     /// A line of an import that cannot be read.
-    #[error("line {line}: {detail}; {done} entries before it were taken in, and importing them again is safe")]
+    #[error("line {line}: {detail}; {done} earlier entries were imported, and it is safe to import them again")]
     BadLine {
         /// Counts from 1.
         line: u64,
@@ -77,7 +84,7 @@ pub enum Error {
         done: u64,
     },
     /// An import that could not go on.
-    #[error("{why}; {done} entries were taken in, and importing all of them again is safe")]
+    #[error("{why}; {done} entries were imported, and it is safe to retry the whole import")]
     Stopped {
         /// What it failed of.
         why: String,
@@ -88,7 +95,7 @@ pub enum Error {
     #[error("the export ended early: {0}")]
     Cut(String),
     /// The shard answered what it should not have.
-    #[error("the shard gave an unexpected answer")]
+    #[error("the shard returned an unexpected response")]
     Unexpected,
 }
 

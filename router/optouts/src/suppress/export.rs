@@ -55,7 +55,7 @@ impl Export {
                 Some(Piece::End) => None,
                 Some(Piece::Failed(why)) => Some((Err(why), None)),
                 // Whoever made it gave up: a reader that goes on after all must not take what it has for all.
-                None => Some((Err(Error::Cut("its reader was too slow".into())), None)),
+                None => Some((Err(Error::Cut("the client read too slowly".into())), None)),
             }
         })
     }
@@ -86,7 +86,7 @@ impl Suppressions {
                     return;
                 }
                 Ok(Err(why)) => Piece::Failed(Error::Cut(why.to_string())),
-                Err(_) => Piece::Failed(Error::Cut("it took too long".into())),
+                Err(_) => Piece::Failed(Error::Cut("the time limit was exceeded".into())),
             };
             // The reader may have left.
             let _ = sender.send_timeout(last, IDLE).await;
@@ -123,14 +123,14 @@ async fn write(
         if text.len() >= PIECE || (next.is_none() && !text.is_empty()) {
             let piece = Piece::Text(std::mem::take(&mut text).into());
             let sent = sender.send_timeout(piece, IDLE).await;
-            sent.map_err(|_| Error::Cut("its reader left or was too slow".into()))?;
+            sent.map_err(|_| Error::Cut("the client disconnected or read too slowly".into()))?;
         }
         match next {
             Some(entry) => group.push(entry),
             None => break,
         }
     }
-    tracing::info!(entries = count, took = ?started.elapsed(), "suppressions exported");
+    tracing::info!(entries = count, took = ?started.elapsed(), "opt-outs exported");
     Ok(())
 }
 

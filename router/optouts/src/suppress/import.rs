@@ -82,12 +82,7 @@ impl Suppressions {
         let done = run.all(format, pieces).await;
         match &done {
             Ok(done) => {
-                tracing::info!(
-                    entries = done.entries,
-                    added = done.added,
-                    refused = done.refused,
-                    "suppressions imported"
-                );
+                tracing::info!(entries = done.entries, added = done.added, refused = done.refused, "opt-outs imported");
                 telemetry::suppression("import", "done");
                 self.counting.suppressions(tenant, done.added, 0);
             }
@@ -110,24 +105,25 @@ impl Run<'_> {
         let mut records = Records::new(format);
         let mut bytes = 0;
         loop {
-            let piece = timeout(IDLE, pieces.next()).await.map_err(|_| self.stopped("nothing came for a minute"))?;
+            let piece =
+                timeout(IDLE, pieces.next()).await.map_err(|_| self.stopped("no data was received for 60 seconds"))?;
             let Some(piece) = piece else {
                 break;
             };
             let piece = piece?;
             bytes += piece.len() as u64;
             if bytes > MAX_BYTES {
-                return Err(self.stopped("an import has at most 16 GiB"));
+                return Err(self.stopped("the import exceeds the limit of 16 GiB"));
             }
             if started.elapsed() > LIMIT {
-                return Err(self.stopped("it took too long"));
+                return Err(self.stopped("the time limit was exceeded"));
             }
             records.push(&piece);
             loop {
                 match records.next_record() {
                     Ok(Some((line, record))) => self.take(line, record).await?,
                     Ok(None) => break,
-                    Err(TooLong { line }) => return Err(self.bad(line, "longer than an entry can be")),
+                    Err(TooLong { line }) => return Err(self.bad(line, "the line is too long")),
                 }
             }
         }

@@ -27,7 +27,7 @@ pub fn suppression(details: &SuppressionDetails) -> Result<Vec<u8>, Invalid> {
     check(&details.texts())?;
     let metadata: usize = details.metadata.iter().map(|(key, value)| key.len() + value.len()).sum();
     if metadata > MAX_METADATA {
-        return Err(Invalid::new("metadata", format!("longer than {MAX_METADATA} bytes, keys and values together")));
+        return Err(Invalid::new("metadata", format!("keys and values must total at most {MAX_METADATA} bytes")));
     }
     Ok(details.encode_to_vec())
 }

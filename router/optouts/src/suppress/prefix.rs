@@ -20,13 +20,13 @@ pub fn ranges(prefix: &str) -> Result<Vec<Range>, Invalid> {
         None => (false, prefix),
     };
     if !digits.bytes().all(|b| b.is_ascii_digit()) {
-        return Err(bad("must be digits, with or without a plus sign in front"));
+        return Err(bad("must be digits, with an optional leading plus sign"));
     }
     if digits.len() < MIN_DIGITS {
         return Err(bad("must have at least 3 digits"));
     }
     let digits = match digits.as_bytes()[0] {
-        b'0' => return Err(bad("no number begins with 0")),
+        b'0' => return Err(bad("must not start with 0")),
         // Without a plus sign and a leading 1, it is an area code and what follows it.
         first if !international && first != b'1' => format!("1{digits}"),
         _ => digits.to_owned(),
@@ -34,9 +34,9 @@ pub fn ranges(prefix: &str) -> Result<Vec<Range>, Invalid> {
     let lengths = if digits.starts_with('1') { NORTH_AMERICAN..=NORTH_AMERICAN } else { SHORTEST..=LONGEST };
     let given = u32::try_from(digits.len()).unwrap_or(u32::MAX);
     if given > *lengths.end() {
-        return Err(bad("has more digits than a number"));
+        return Err(bad("has more digits than a phone number"));
     }
-    let value: u64 = digits.parse().map_err(|_| bad("has more digits than a number"))?;
+    let value: u64 = digits.parse().map_err(|_| bad("has more digits than a phone number"))?;
     let range = |length: u32| {
         let step = 10_u64.pow(length - given);
         (value * step, value * step + (step - 1))

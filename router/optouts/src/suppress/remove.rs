@@ -116,7 +116,7 @@ pub fn bounded(given: &str, request: RequestId, now_ms: u64) -> Result<Option<u6
         // recognises it. If it was never carried out it takes what stands now, as its caller asks now.
         None => Ok(Some(now_ms)),
         Some(time) if time > now_ms + MAX_AHEAD_MS => {
-            Err(Invalid::new("request_id", "its time is ahead of this router's clock"))
+            Err(Invalid::new("request_id", "its timestamp is ahead of this router's clock; check the client's clock"))
         }
         Some(time) => Ok(Some(time)),
     }
@@ -125,7 +125,7 @@ pub fn bounded(given: &str, request: RequestId, now_ms: u64) -> Result<Option<u6
 /// The entries that a caller named.
 fn named(entry_ids: &[String]) -> Result<Vec<RequestId>, Invalid> {
     if entry_ids.len() > MAX_PAGE as usize {
-        return Err(Invalid::new("entry_ids", format!("more than {MAX_PAGE}")));
+        return Err(Invalid::new("entry_ids", format!("must have at most {MAX_PAGE} items")));
     }
     let read = |text: &String| text.parse().map_err(|why: BadRequestId| Invalid::new("entry_ids", why.to_string()));
     entry_ids.iter().map(read).collect()
@@ -162,7 +162,7 @@ impl Suppressions {
                 scopes::of_removal(&self.cluster.known().catalog, tenant, &removal.scope)?,
             ),
             _ if !removal.scope.is_empty() => {
-                return Err(Invalid::new("scope", "goes without entry_ids: they say which entries are meant").into());
+                return Err(Invalid::new("scope", "cannot be combined with entry_ids").into());
             }
             entries => Which::Named(entries),
         };
@@ -214,7 +214,7 @@ impl Suppressions {
                 _ => return Err(Error::Unexpected),
             }
         };
-        self.log(target, "suppressions removed");
+        self.log(target, "opt-outs removed");
         Ok(Removed { removed, kept, number: target.number, registry: target.registry_name.clone() })
     }
 

@@ -24,17 +24,20 @@ fn indexes(asked: &Question) -> Result<Vec<By>, Invalid> {
     if given.iter().filter(|given| **given).count() > 1 {
         return Err(Invalid::new(
             "search",
-            "one of number, prefix, reason, added_by, not_verified_since and removed at most",
+            "specify at most one of number, prefix, reason, added_by, not_verified_since and removed",
         ));
     }
     let timed = !asked.from.is_empty() || !asked.until.is_empty();
     if timed && (given[0] || given[1] || given[4]) {
-        return Err(Invalid::new("from", "from and until go with reason, added_by and removed, or stand alone"));
+        return Err(Invalid::new(
+            "from",
+            "`from` and `until` cannot be combined with number, prefix or not_verified_since",
+        ));
     }
     let from_ms = if asked.from.is_empty() { 0 } else { entry::time("from", &asked.from)? };
     let until_ms = if asked.until.is_empty() { u64::MAX } else { entry::time("until", &asked.until)? };
     if from_ms > until_ms {
-        return Err(Invalid::new("from", "must not be later than until"));
+        return Err(Invalid::new("from", "must not be later than `until`"));
     }
     let by = if !asked.number.is_empty() {
         let number = entry::number(&asked.number).map_err(|why| Invalid::new("number", why.detail))?.to_u64();

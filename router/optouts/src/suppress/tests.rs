@@ -104,7 +104,7 @@ async fn an_unconfirmed_write_says_that_it_may_have_been_done_and_how_to_repeat_
         rooms(&fake).add(TENANT, Addition { request_id: ID.into(), ..addition() }).await.expect_err("not confirmed");
     assert_eq!(error.kind(), Kind::Unavailable);
     assert!(error.to_string().contains(ID), "{error}");
-    assert!(error.to_string().contains("may have been done"), "{error}");
+    assert!(error.to_string().contains("may have been applied"), "{error}");
 }
 
 #[tokio::test]

@@ -114,15 +114,15 @@ impl Reader {
             Format::Csv => {
                 let cells = csv_cells(record, self.delimiter)?;
                 if cells.len() != self.columns.len() {
-                    return Err(format!("not {} columns, as the first line names them", self.columns.len()));
+                    return Err(format!("expected {} columns, as in the header line", self.columns.len()));
                 }
                 let fields = self.columns.iter().zip(cells).map(|(name, cell)| Ok((name.clone(), value(name, cell)?)));
                 let fields = fields.collect::<Result<Map<String, Value>, String>>()?;
-                serde_json::from_value(fields.into()).map_err(|_| "not an entry as exports have it")?
+                serde_json::from_value(fields.into()).map_err(|_| "not a valid entry in the export format")?
             }
             Format::JsonLines => {
                 let read = serde_json::from_slice(record);
-                read.map_err(|why| format!("not an entry as exports have it, at column {}", why.column()))?
+                read.map_err(|why| format!("not a valid entry in the export format, at column {}", why.column()))?
             }
         };
         Ok(Some(entry))
@@ -138,7 +138,11 @@ fn head(record: &[u8], delimiter: u8) -> Result<Vec<String>, String> {
         return Ok(names);
     }
     let known: Vec<&str> = columns().collect();
-    Err(format!("the first line must name the columns, {} at least, of these: {}", NEEDED.join(", "), known.join(",")))
+    Err(format!(
+        "the first line must be a header that includes {}; allowed columns, each at most once: {}",
+        NEEDED.join(", "),
+        known.join(",")
+    ))
 }
 
 /// A cell as the field that its column is.
@@ -146,7 +150,7 @@ fn value(name: &str, cell: String) -> Result<Value, String> {
     match (name, cell.as_str()) {
         (METADATA, "") => Ok(Map::new().into()),
         (METADATA, text) => {
-            serde_json::from_str(text).map_err(|_| "metadata: must be a JSON object of texts".to_owned())
+            serde_json::from_str(text).map_err(|_| "metadata: must be a JSON object with string values".to_owned())
         }
         (PHONE_NUMBER, _) => Ok(cell.into()),
         _ => Ok(original(&cell).into()),
@@ -168,7 +172,7 @@ impl FromStr for Format {
 /// The entry that a line means, of this tenant.
 pub fn entry(shown: Suppression, tenant: TenantId, now_ms: u64) -> Result<(PhoneNumber, Kept), Invalid> {
     if shown.removal.is_some() {
-        return Err(Invalid::new("removal", "a removed entry is not taken in"));
+        return Err(Invalid::new("removal", "a removed entry cannot be imported"));
     }
     let (number, entry) = read(shown, tenant)?;
     past("added_at", entry.added_ms, now_ms)?;
@@ -214,9 +218,9 @@ fn csv_cells(record: &[u8], delimiter: u8) -> Result<Vec<String>, String> {
     let mut reader = csv::ReaderBuilder::new();
     let mut reader = reader.has_headers(false).flexible(true).delimiter(delimiter).from_reader(record);
     let mut records = reader.byte_records();
-    let first = records.next().ok_or("an empty line")?.map_err(|_| "not CSV")?;
+    let first = records.next().ok_or("the line is empty")?.map_err(|_| "invalid CSV")?;
     if records.next().is_some() {
-        return Err("a quote that does not end".into());
+        return Err("unterminated quote".into());
     }
     Ok(first.iter().map(|cell| text_of(cell).into_owned()).collect())
 }

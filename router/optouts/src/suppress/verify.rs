@@ -59,7 +59,7 @@ impl Suppressions {
             let noted = self.entries(tenant, &target).await?.into_iter().map(|entry| entry.verified_ms).max();
             verified_ms = noted.unwrap_or(verified_ms);
         }
-        self.log(&target, "suppressions verified");
+        self.log(&target, "opt-outs verified");
         Ok(Verified { entries, number, registry: target.registry_name, verified_ms })
     }
 }

@@ -24,7 +24,9 @@ pub struct TenantLimit {
 
 /// Text that is no limit.
 #[derive(Debug, thiserror::Error)]
-#[error("{0:?} is no limit: write a tenant's name or *, and numbers a second above 0, as in \"acme=5000\"")]
+#[error(
+    "invalid limit {0:?}: expected a tenant name or *, then = and the numbers per second (above 0), as in \"acme=5000\""
+)]
 pub struct BadTenantLimit(String);
 
 /// A key's limit, counted twice: a dialer that uses it up by checks must still be able to enter an opt-out.

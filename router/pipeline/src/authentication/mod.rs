@@ -67,43 +67,43 @@ pub struct Authentication {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AuthError {
     /// No key.
-    #[error("this needs an API key: send it as `authorization: Bearer dnck_...`")]
+    #[error("an API key is required; send it as `authorization: Bearer dnck_...`")]
     NoKey,
     /// What was sent as one is none.
     #[error(transparent)]
     BadKey(#[from] BadApiKey),
     /// Nobody made it.
-    #[error("this API key is not known")]
+    #[error("unknown API key")]
     Unknown,
     /// Its time is over.
-    #[error("this API key was revoked, or it has ended, or this token has")]
+    #[error("this API key or token has expired or was revoked")]
     Ended,
     /// Its time ended while something was done for it.
     #[error(
-        "this API key or token ended while the request was carried out: it may have been done, and with a good key it is safe to repeat \
-         with its request id"
+        "this API key or token expired or was revoked during the request, which may have been applied; it is safe to \
+         retry with a valid key and the same request ID"
     )]
     EndedMeanwhile,
     /// What was sent is a token, and not a good one.
     #[error(transparent)]
     BadToken(#[from] BadToken),
     /// This router cannot say.
-    #[error("this router does not know the API keys yet")]
+    #[error("this router has not loaded the API keys yet; retry shortly")]
     NotYet,
     /// The endpoint has no declared permission.
-    #[error("no API key opens this")]
+    #[error("this endpoint declares no permission, so no API key can access it")]
     UndeclaredEndpoint,
     /// The key does not allow it.
     #[error(transparent)]
     Denied(#[from] Denied),
     /// The key is of another tenant than the one that is named.
-    #[error("this API key calls for its own tenant, not for the one that is named")]
+    #[error("this API key belongs to a different tenant than the one in the request")]
     OtherTenant,
     /// The request concerns all tenants, and the key is one tenant's.
-    #[error("this request concerns all tenants, so it needs a cluster-wide key; this key is one tenant's")]
+    #[error("this request concerns all tenants, so it needs a cluster-wide key; this key belongs to one tenant")]
     NotClusterWide,
     /// Faster than the key or its tenant may.
-    #[error("this API key, or its tenant, has asked about as many numbers as it may each second")]
+    #[error("this API key or its tenant has exceeded its rate limit (numbers per second); retry shortly")]
     TooFast(Duration),
 }
 
@@ -111,10 +111,10 @@ pub enum AuthError {
 #[derive(Debug, thiserror::Error)]
 pub enum BadAdminKey {
     /// The file cannot be read.
-    #[error("read the key file {}", .0.display())]
+    #[error("failed to read the key file {}", .0.display())]
     Read(PathBuf, #[source] std::io::Error),
     /// The file holds something else.
-    #[error("the key file {} holds no API key", .0.display())]
+    #[error("the key file {} does not contain a valid API key", .0.display())]
     Form(PathBuf, #[source] BadApiKey),
 }
 

@@ -42,6 +42,6 @@ impl Notices {
         // Only a name that the catalog has: what a caller writes there may be anything.
         let tenant = tenant.and_then(|id| known.view.tenant(id)).map_or("unknown", |tenant| tenant.name.as_str());
         let address = address.map_or_else(|| "unknown".into(), |address| address.to_string());
-        warn!(tenant, address, %why, "a call that will be refused once authentication is required");
+        warn!(tenant, address, %why, "this request will be rejected once authentication is required");
     }
 }

@@ -199,7 +199,7 @@ impl ShardClient {
             let asking = self.inner.nodes.asking(catalog, node)?;
             match timeout(limit, asking.check(message, limit)).await {
                 Ok(answered) => answered,
-                Err(_) => Err(Status::deadline_exceeded("the node did not answer")),
+                Err(_) => Err(Status::deadline_exceeded("the node did not respond")),
             }
         }
         .await;
@@ -221,7 +221,7 @@ impl ShardClient {
             Ok(response) if !self.is_from(node, response.node) => return reply.reads,
             Ok(response) => response,
             Err(status) => {
-                tracing::debug!(node, code = ?status.code(), "the node did not answer");
+                tracing::debug!(node, code = ?status.code(), "the node did not respond");
                 metrics::counter!("dnc_router_node_errors_total", "node" => node.to_string()).increment(1);
                 if status.code() == tonic::Code::FailedPrecondition {
                     // Another node, or another cluster's, listens there.
@@ -241,7 +241,7 @@ impl ShardClient {
         let mut said = match ParsedResponse::read(response, leases, shards, numbers) {
             Ok(said) => said,
             Err(error) => {
-                tracing::warn!(node, request_id, %error, "the node did not answer as it must");
+                tracing::warn!(node, request_id, %error, "invalid response from node");
                 self.inner.nodes.suspect(node);
                 return reply.reads;
             }
@@ -274,7 +274,7 @@ impl ShardClient {
                     named.note(barrier, node);
                 }
                 Err(error) => {
-                    tracing::debug!(node, shard = shard.0, %error, "no answer");
+                    tracing::debug!(node, shard = shard.0, %error, "no usable response from replica");
                     self.inner.nodes.suspect_replica(shard, node);
                     failed.push(index);
                 }

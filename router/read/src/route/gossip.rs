@@ -82,8 +82,8 @@ impl ShardClient {
             let _offer = offer;
             match timeout(ATTEMPT, client.offer_catalog(request)).await {
                 Ok(Ok(_)) => {}
-                Ok(Err(error)) => tracing::debug!(node, %error, "offer the catalog"),
-                Err(_) => tracing::debug!(node, "offer the catalog: no answer"),
+                Ok(Err(error)) => tracing::debug!(node, %error, "failed to send the catalog to node"),
+                Err(_) => tracing::debug!(node, "timed out sending the catalog to node"),
             }
         });
     }
@@ -116,7 +116,7 @@ pub async fn seed(meta: MetaClient, cache: CatalogCache, seeds: Vec<String>, sto
                 let is_ours = |address: &String| said.get(address).is_some_and(|said| said.cluster == cluster);
                 for (_, catalog) in copies.into_iter().filter(|(address, _)| is_ours(address)) {
                     if let Err(error) = cache.offer(catalog) {
-                        tracing::error!(%error, "a node's catalog is not taken");
+                        tracing::error!(%error, "rejected the catalog from a node");
                     }
                 }
                 if cache.get().catalog.revision > 0 {
@@ -125,7 +125,7 @@ pub async fn seed(meta: MetaClient, cache: CatalogCache, seeds: Vec<String>, sto
             }
             Ok(None) => {}
             Err(error) if !refused => {
-                tracing::error!(%error, "the nodes that are to tell the catalog");
+                tracing::error!(%error, "cannot load the catalog from the configured nodes");
                 refused = true;
             }
             Err(_) => {}
@@ -139,8 +139,7 @@ pub async fn seed(meta: MetaClient, cache: CatalogCache, seeds: Vec<String>, sto
 
 /// The catalog of the node at an address, if it has one.
 async fn copy_of(tls: &Tls, address: &str) -> Option<(String, Catalog)> {
-    let channel =
-        nodes::connect(tls, address).inspect_err(|_| tracing::warn!(address, "not an address of a node")).ok()?;
+    let channel = nodes::connect(tls, address).inspect_err(|_| tracing::warn!(address, "invalid node address")).ok()?;
     let request = tonic::Request::new(wire::GetCatalogRequest { newer_than: 0 });
     let copy = timeout(ATTEMPT, nodes::client(channel).get_catalog(request)).await.ok()?.ok()?.into_inner();
     Some((address.to_owned(), release::open_catalog(&copy.catalog).ok()?))
@@ -162,7 +161,7 @@ fn take(cache: &CatalogCache, copy: wire::CatalogCopy) -> bool {
         // Said already, once.
         Err(NotTaken::TooOld(_)) => false,
         Err(error) => {
-            tracing::error!(%error, "a node's catalog is not taken");
+            tracing::error!(%error, "rejected the catalog from a node");
             false
         }
     }

@@ -50,12 +50,12 @@ impl ParsedResponse {
         numbers: usize,
     ) -> Result<ParsedResponse, BadAnswer> {
         let plain = Bits::from_bytes(response.plain, shards)
-            .ok_or(BadAnswer::Malformed("it does not say of each shard whether its answer is plain"))?;
+            .ok_or(BadAnswer::Malformed("the `plain` bitmap does not have one bit per shard"))?;
         if plain.ones().count() + response.answers.len() != shards {
-            return Err(BadAnswer::Malformed("it has not an answer for each shard"));
+            return Err(BadAnswer::Malformed("the number of results does not match the number of shards"));
         }
         if plain.any() && !leases {
-            return Err(BadAnswer::Malformed("it is plain, and nobody asked for that"));
+            return Err(BadAnswer::Malformed("it has `plain` results, which were not requested"));
         }
         let lists = Lists::read(response.listed, numbers)?;
         Ok(ParsedResponse { plain, answers: response.answers.into_iter(), lists })
@@ -68,7 +68,8 @@ impl Lists {
     /// Reads what a node says of so many numbers.
     pub fn read(listed: Vec<wire::Listed>, numbers: usize) -> Result<Arc<Lists>, BadAnswer> {
         let bits = |bytes| {
-            Bits::from_bytes(bytes, numbers).ok_or(BadAnswer::Malformed("a list has not a bit for each number"))
+            Bits::from_bytes(bytes, numbers)
+                .ok_or(BadAnswer::Malformed("a list bitmap does not have one bit per number"))
         };
         let lists = listed.into_iter().map(|listed| Ok((RegistryId(listed.registry), bits(listed.numbers)?)));
         lists.collect::<Result<_, _>>().map(|lists| Arc::new(Lists(lists)))

@@ -167,7 +167,7 @@ impl ShardClient {
     /// Whether an answer is from the node that was asked. If not, the connection leads to another one and is given up.
     pub fn is_from(&self, asked: NodeId, answered: NodeId) -> bool {
         if asked != answered {
-            tracing::warn!(asked, answered, "another node answers at this node's address");
+            tracing::warn!(asked, answered, "a different node responded at this node's address");
             metrics::counter!("dnc_router_wrong_node_total").increment(1);
             self.inner.nodes.disconnect(asked);
         }

@@ -65,10 +65,10 @@ struct Answer {
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadAnswer {
     /// The replica says so itself.
-    #[error("the replica has no answer: {0}")]
+    #[error("the replica returned no result: {0}")]
     None(&'static str),
     /// The message does not say what it must.
-    #[error("the answer is malformed: {0}")]
+    #[error("malformed response: {0}")]
     Malformed(&'static str),
 }
 
@@ -293,27 +293,31 @@ fn read(
 ) -> Result<(Standing, Answer), BadAnswer> {
     match answer.no_answer() {
         wire::NoAnswer::Unspecified => {}
-        wire::NoAnswer::NotHere => return Err(BadAnswer::None("the shard is not there")),
+        wire::NoAnswer::NotHere => return Err(BadAnswer::None("the shard is not on this node")),
         wire::NoAnswer::Starting => return Err(BadAnswer::None("it is starting")),
         wire::NoAnswer::Damaged => return Err(BadAnswer::None("it cannot read its state")),
-        wire::NoAnswer::TooMuch => return Err(BadAnswer::None("it found more than one response holds")),
+        wire::NoAnswer::TooMuch => return Err(BadAnswer::None("the results are too large for one response")),
     }
     if answer.shard != shard.0 {
         return Err(BadAnswer::Malformed("it is for another shard"));
     }
-    let standing = answer.standing.ok_or(BadAnswer::Malformed("it has no standing"))?;
+    let standing = answer.standing.ok_or(BadAnswer::Malformed("the replica status is missing"))?;
     if standing.generation != generation {
-        return Err(BadAnswer::None("it is of another generation of the shard's group"));
+        return Err(BadAnswer::None("it belongs to another generation of the shard's Raft group"));
     }
     let position = |at: u32| {
-        usize::try_from(at).ok().filter(|at| *at < numbers).ok_or(BadAnswer::Malformed("a hit has no number"))
+        usize::try_from(at)
+            .ok()
+            .filter(|at| *at < numbers)
+            .ok_or(BadAnswer::Malformed("a hit's position is out of range"))
     };
     let listed = answer.has_view.then_some(listed);
     let live = answer
         .live_hits
         .iter()
         .map(|hit| {
-            let finding = codec::decode(&hit.finding).map_err(|_| BadAnswer::Malformed("an entry cannot be read"))?;
+            let finding =
+                codec::decode(&hit.finding).map_err(|_| BadAnswer::Malformed("an entry cannot be decoded"))?;
             Ok((position(hit.at)?, finding))
         })
         .collect::<Result<Vec<_>, BadAnswer>>()?;
@@ -322,7 +326,7 @@ fn read(
         .iter()
         .map(|hit| {
             let exemption =
-                codec::decode(&hit.exemption).map_err(|_| BadAnswer::Malformed("an exemption cannot be read"))?;
+                codec::decode(&hit.exemption).map_err(|_| BadAnswer::Malformed("an exemption cannot be decoded"))?;
             Ok((position(hit.at)?, exemption))
         })
         .collect::<Result<Vec<_>, BadAnswer>>()?;

@@ -101,6 +101,8 @@ fn outcome(outcome: Outcome) -> (v1::WriteOutcome, String) {
         Outcome::Acknowledged => (v1::WriteOutcome::Acknowledged, String::new()),
         Outcome::Refused(why) => (v1::WriteOutcome::Refused, why),
         Outcome::NotDone(why) => (v1::WriteOutcome::NotDone, why),
-        Outcome::Unknown => (v1::WriteOutcome::Unknown, "not confirmed in time: it may have been done".into()),
+        Outcome::Unknown => {
+            (v1::WriteOutcome::Unknown, "the write was not confirmed in time and may have been applied".into())
+        }
     }
 }

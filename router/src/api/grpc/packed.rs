@@ -148,7 +148,7 @@ mod tests {
         for request in [ask(&[]), ask(&[12_015_550_100; 51])] {
             let refused = Service.packed_check(admit(&Fake::founded(), request)).await.expect_err("refused");
             assert_eq!(refused.code(), Code::InvalidArgument);
-            assert!(refused.message().contains("numbers: a bulk has 1 to 50"), "{refused}");
+            assert!(refused.message().contains("numbers: a bulk check must have 1 to 50"), "{refused}");
         }
         let mut request = ask(&[12_015_550_100]);
         request.0.call_id = "x".repeat(dnc_core::failure::MAX_ID_BYTES + 1);

@@ -56,10 +56,10 @@ impl Call {
         mut parts: Streaming<v1::ImportSuppressionsRequest>,
     ) -> std::result::Result<v1::ImportSuppressionsResponse, Status> {
         let Some(Part::Header(header)) = parts.message().await?.and_then(|first| first.part) else {
-            return Err(status(&Invalid::new("header", "must come first")));
+            return Err(status(&Invalid::new("header", "must be the first message")));
         };
         let format = header.format.parse().map_err(|why: Invalid| status(&why))?;
-        let stopped = |_| suppress::Error::Stopped { why: "the sender broke off".into(), done: 0 };
+        let stopped = |_| suppress::Error::Stopped { why: "the client aborted the upload".into(), done: 0 };
         let chunks = parts.map_err(stopped).and_then(|part| async {
             match part.part {
                 Some(Part::Chunk(chunk)) if chunk.len() <= MAX_PIECE => Ok(Bytes::from(chunk)),

@@ -25,7 +25,7 @@ impl Call {
         patch: TenantSettingsPatch,
     ) -> Result<v1::TenantSettings> {
         if patch == (TenantSettingsPatch { edition: patch.edition, keep_held: patch.keep_held, ..Default::default() }) {
-            return Err(Invalid::new("settings", "give at least one").into());
+            return Err(Invalid::new("settings", "specify at least one setting").into());
         }
         let mut settings = message(&self.tenants.patch(&self.principal()?, tenant, &patch).await?);
         for (source, _) in patch.exemption_max_age_days.into_iter().filter(|(_, days)| *days > 0) {

@@ -17,7 +17,7 @@ impl Call {
     pub async fn start_sync(&self, request: v1::StartSyncRequest) -> Result<v1::StartSyncResponse> {
         let wait = Duration::from_millis(request.wait_ms.into());
         let outcomes = match (request.registry.as_str(), request.r#type.as_str()) {
-            ("", "") => return Err(Invalid::new("registry", "name a registry, or a type of registries").into()),
+            ("", "") => return Err(Invalid::new("registry", "specify a registry or a registry type").into()),
             ("", kind) => {
                 let kind: RegistryKind = kind.parse().map_err(|why| Invalid::new("type", format!("{why}")))?;
                 let place = Some(request.jurisdiction.as_str()).filter(|place| !place.is_empty());
@@ -27,7 +27,7 @@ impl Call {
                 let started = self.syncs.start(registry).await?;
                 vec![(started.name.clone(), Ok(started))]
             }
-            _ => return Err(Invalid::new("type", "name a registry or a type, not both").into()),
+            _ => return Err(Invalid::new("type", "specify a registry or a type, not both").into()),
         };
         let until = tokio::time::Instant::now() + wait;
         let mut answer = Vec::with_capacity(outcomes.len());

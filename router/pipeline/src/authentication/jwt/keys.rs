@@ -61,22 +61,22 @@ enum Source {
 #[derive(Debug, thiserror::Error)]
 pub enum BadJwks {
     /// The file cannot be read.
-    #[error("read the public keys for tokens from {}", .0.display())]
+    #[error("failed to read the JWKS from {}", .0.display())]
     File(PathBuf, #[source] std::io::Error),
     /// The address does not answer as it should.
-    #[error("fetch the public keys for tokens")]
+    #[error("failed to fetch the JWKS")]
     Address(#[from] reqwest::Error),
     /// The CA certificates cannot be read.
     #[error("jwt.ca_file: {} is not a readable PEM file with certificates", .0.display())]
     CaFile(PathBuf),
     /// There is too much.
-    #[error("the public keys for tokens take more than {MAX_BYTES} bytes")]
+    #[error("the JWKS is larger than {MAX_BYTES} bytes")]
     TooLarge,
     /// It is something else.
-    #[error("this is no JSON Web Key Set")]
+    #[error("not a valid JSON Web Key Set (JWKS)")]
     Form(#[from] serde_json::Error),
     /// None of the keys can be used.
-    #[error("the key set has no key for signatures by RS256 or ES256")]
+    #[error("the JWKS has no RS256 or ES256 signing key")]
     None,
 }
 
@@ -147,7 +147,10 @@ impl PublicKeys {
                         let keys = self.known.read().len();
                         let causes = std::iter::successors(Some(&why as &dyn std::error::Error), |why| why.source());
                         let error = causes.map(ToString::to_string).collect::<Vec<_>>().join(": ");
-                        warn!(error, keys, "cannot refresh the JWKS; the keys that were read before stay in use");
+                        warn!(
+                            error,
+                            keys, "failed to refresh the JWKS; previously loaded keys stay in use for up to 24 hours"
+                        );
                     }
                 }
                 sleep(PAUSE).await;
@@ -176,7 +179,7 @@ impl PublicKeys {
         let is_new =
             keys.len() != before.len() || keys.iter().zip(&before).any(|(one, other)| !Arc::ptr_eq(one, other));
         if is_new {
-            info!(keys = keys.len(), "the public keys for tokens were read");
+            info!(keys = keys.len(), "JWKS loaded");
         }
         let is_none = keys.is_empty();
         *self.known.write() = keys;

@@ -77,27 +77,25 @@ pub struct Token {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadToken {
     /// It is none, or lacks what it must say.
-    #[error(
-        "this is no token that can be read here: a JWT that is signed with RS256 or ES256, and says until when it is good"
-    )]
+    #[error("invalid token: expected a JWT that is signed with RS256 or ES256 and has an `exp` claim")]
     Form,
     /// No key is known yet.
-    #[error("this router does not know yet who signs tokens")]
+    #[error("this router has not loaded the token signing keys (JWKS) yet; retry shortly")]
     NotYet,
     /// Whoever signed it is not known.
-    #[error("this token is signed with a key that is not known here")]
+    #[error("this token is signed with a key that is not in the router's JWKS")]
     Signer,
     /// Somebody else signed it, or changed it.
-    #[error("the signature of this token is not right")]
+    #[error("this token's signature is invalid")]
     Signature,
     /// It was made by or for somebody else.
-    #[error("this token is of another issuer, or for another audience")]
+    #[error("this token's issuer or audience does not match jwt.issuer or jwt.audience")]
     Elsewhere,
     /// It begins later.
-    #[error("this token is not good yet")]
+    #[error("this token is not valid yet")]
     Early,
     /// It is over.
-    #[error("this token has ended")]
+    #[error("this token has expired")]
     Ended,
     /// It says not what its caller may do.
     #[error(
@@ -105,10 +103,10 @@ pub enum BadToken {
     )]
     Role,
     /// It says two things about whom it is for.
-    #[error("this token is for the whole cluster, and names a tenant")]
+    #[error("this token is cluster-wide, so it must not have a tenant claim")]
     Reach,
     /// There is no such tenant.
-    #[error("there is no tenant of the name that this token has")]
+    #[error("the tenant named in this token does not exist")]
     Tenant,
     /// It names no tenant, and there are several.
     #[error(
@@ -116,7 +114,7 @@ pub enum BadToken {
     )]
     NoTenant,
     /// The request does not choose among its tenants.
-    #[error("this token is for several tenants; the header x-dnc-tenant must name one of those")]
+    #[error("this token is for several tenants; the header x-dnc-tenant must name one of them")]
     SeveralTenants,
     /// It is not an access token.
     #[error("this is a logout or security event token; send an access token")]
@@ -147,9 +145,9 @@ impl JwtOptions {
         let needed = [&self.issuer, &self.audience, &self.role_claim, &self.tenant_claim];
         match self.jwks.as_str() {
             "" => None,
-            address if address.starts_with("http://") => Some("jwks must be a file, or an address with https"),
+            address if address.starts_with("http://") => Some("jwks must be a file path or an https:// URL"),
             _ if needed.into_iter().any(String::is_empty) => {
-                Some("with jwks, issuer and audience must be set, and the claims named")
+                Some("jwks requires issuer, audience, role_claim and tenant_claim to be set")
             }
             _ if self.role_map.values().any(|role| parse_role(role).is_none()) => Some(
                 "each value of role_map must be admin, compliance, telephony, security, operator or reader, optionally after whole-cluster:",

@@ -53,7 +53,7 @@ impl Body for Answers {
             }
             Some(Err(end)) => end,
             // Whoever has no answer to a number must not take this for a good end.
-            None => Status::internal("the checking broke off"),
+            None => Status::internal("the check stream ended unexpectedly"),
         };
         self.is_over = true;
         let mut trailers = HeaderMap::new();

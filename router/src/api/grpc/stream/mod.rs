@@ -51,7 +51,7 @@ where
 {
     let (head, body) = request.into_parts();
     if head.headers.get(ENCODING).is_some_and(|encoding| encoding != IDENTITY) {
-        let mut refused = Status::unimplemented("messages are not compressed here").into_http();
+        let mut refused = Status::unimplemented("compressed messages are not supported").into_http();
         refused.headers_mut().insert(ACCEPT_ENCODING, HeaderValue::from_static(IDENTITY));
         return refused;
     }
@@ -124,7 +124,7 @@ async fn pump(
             }
             _ = window.acquire(), if end.is_none() && !has_room => {}
             () = stop.cancelled(), if end.is_none() => {
-                end = Some(Err(Status::unavailable("this router stops")));
+                end = Some(Err(Status::unavailable("this router is shutting down")));
             }
             else => break,
         }
