@@ -52,8 +52,8 @@ export async function request(route, options, read) {
     return value;
   } catch (error) {
     if (error instanceof Failure) throw error;
-    const what = deadline.aborted ? `The router did not answer within ${seconds} s.` : 'The router gave no answer.';
-    throw new Failure(writes ? `${what} It is not known whether the change was made.` : what);
+    const what = deadline.aborted ? `The server did not respond within ${seconds} s.` : 'The server did not respond.';
+    throw new Failure(writes ? `${what} The change may or may not have been saved.` : what);
   }
 }
 
@@ -67,7 +67,7 @@ export const call = (route, options = {}) => request(route, options, (answer) =>
 /** @param {Response} answer */
 async function refusal(answer) {
   const problem = { ...(await answer.json().catch(() => ({}))), status: answer.status };
-  const detail = problem.detail ?? `the router answered with status ${answer.status}`;
-  const lead = problem.code === 'not-allowed' ? 'Your key does not allow this' : (problem.title ?? 'Failed');
+  const detail = problem.detail ?? `the server returned status ${answer.status}`;
+  const lead = problem.code === 'not-allowed' ? 'Your key does not allow this' : (problem.title ?? 'Request failed');
   return new Failure(`${lead}: ${detail}.`, problem);
 }

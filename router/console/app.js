@@ -91,7 +91,7 @@ function chooser() {
   return html`<label>Tenant${
     names
       ? html`<select @change=${choose}>${options([...new Set([...names, chosen])], chosen)}</select>`
-      : html`<input .value=${session.tenant} placeholder="that of the key" @change=${choose}
+      : html`<input .value=${session.tenant} placeholder="your key's tenant" @change=${choose}
           @input=${() => (main.hidden = true)} @blur=${() => (main.hidden = false)} />`
   }</label>`;
 }
@@ -105,7 +105,7 @@ function drawHeader() {
 }
 
 session.refused = () => {
-  if (!locked) leave(session.key && 'The router no longer takes your key.');
+  if (!locked) leave(session.key && 'Your API key is no longer valid. Sign in again.');
 };
 addEventListener('tenants-changed', () => tenants.refresh());
 addEventListener('hashchange', ({ oldURL }) => {

@@ -15,7 +15,7 @@ export function download(name, route, options) {
   return request(route, { seconds: 600, ...options }, async (answer) => {
     save(name, await answer.blob());
     const missing = answer.headers.get('dnc-missing-witnesses');
-    return `Saved as ${name}.${missing ? ` These witnesses have not signed it yet: ${missing}.` : ''}`;
+    return `Saved as ${name}.${missing ? ` Not yet signed by these witnesses: ${missing}.` : ''}`;
   });
 }
 

@@ -73,17 +73,17 @@ export function table(name, rows, cells) {
   return html`<div class="scroll" tabindex="0" role="group" aria-label=${name}><table aria-label=${name}>
     <thead><tr>${Object.keys(cells).map((heading) => html`<th scope="col">${heading}</th>`)}</tr></thead>
     <tbody>${rows.slice(0, MOST_ROWS).map(line)}</tbody>
-  </table></div>${rows.length > MOST_ROWS ? hint(`The first ${MOST_ROWS} of ${rows.length}.`) : ''}`;
+  </table></div>${rows.length > MOST_ROWS ? hint(`Showing the first ${MOST_ROWS} of ${rows.length}.`) : ''}`;
 }
 
 /** What a task has brought, or why it has not. @template T @param {Shown<T>} task @param {(value: T) => unknown} view */
 export function shown({ value, error, busy }, view) {
   if (error) {
     const { status = 0, request_id: id } = error.problem;
-    return note(status === 403 ? '' : 'bad', error.message, status >= 500 && id ? hint(`Request ${id}`) : '');
+    return note(status === 403 ? '' : 'bad', error.message, status >= 500 && id ? hint(`Request ID: ${id}`) : '');
   }
   if (value !== undefined) return view(value);
-  return busy ? html`<p class="hint" aria-busy="true">Waiting for the router…</p>` : '';
+  return busy ? html`<p class="hint" aria-busy="true">Loading…</p>` : '';
 }
 
 /** The same for what somebody has set off: screen readers say it. @template T @param {Shown<T>} task @param {(value: T) => unknown} view */

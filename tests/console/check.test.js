@@ -26,7 +26,7 @@ const { test } = suite(async (cluster) => {
 });
 
 async function assertNothingAllows(tab) {
-  assert.doesNotMatch(await tab.innerText('main'), /CLEAR|You may call/);
+  assert.doesNotMatch(await tab.innerText('main'), /CLEAR|No list, opt-out or rule blocks/);
   assert.equal(await tab.locator('.good').count(), 0);
 }
 
@@ -37,11 +37,11 @@ async function showClear(tab) {
 
 test('each verdict comes with its evidence', '', async (tab) => {
   for (const [number, verdict, evidence] of [
-    [LISTED, 'LISTED', /federal lists it version \d+ of \d{4}-\d\d-\d\d, from federal.txt/],
-    [OPTED_OUT, 'LISTED', 'internal lists it'],
+    [LISTED, 'LISTED', /federal on the list version \d+ dated \d{4}-\d\d-\d\d, from federal.txt/],
+    [OPTED_OUT, 'LISTED', 'internal opted out'],
     [RULED, 'LISTED', 'a hospital'],
-    [EXEMPT, 'CLEAR', 'purchase lifts the listing'],
-    [FREE, 'CLEAR', 'federal does not list it'],
+    [EXEMPT, 'CLEAR', 'EBR (purchase) overrides the listing'],
+    [FREE, 'CLEAR', 'federal not on the list'],
     [UNCOVERED, 'UNKNOWN', 'What to do: load one'],
     ['555-01', 'INVALID', 'not a phone number'],
   ]) {
@@ -69,9 +69,9 @@ test('a number is checked by keyboard alone, and stays out of the address and th
 
 test('pasted numbers give a table, and CSV that no spreadsheet runs', '', async (tab) => {
   await check(tab, `${LISTED}\n\n(201) 555-0150, ${UNCOVERED}\n=1+1\n<b>"x"</b>`);
-  await rowOf(tab, 'Answers', '(201) 555-0150', 'CLEAR').waitFor();
-  await rowOf(tab, 'Answers', '<b>"x"</b>', 'INVALID').waitFor();
-  await press(tab, `Why ${UNCOVERED}`);
+  await rowOf(tab, 'Results', '(201) 555-0150', 'CLEAR').waitFor();
+  await rowOf(tab, 'Results', '<b>"x"</b>', 'INVALID').waitFor();
+  await press(tab, `Details ${UNCOVERED}`);
   await sees(tab, 'has no list of its area');
   const lines = (await downloaded(tab, 'Download CSV')).trim().split('\n');
   assert.deepEqual(
@@ -89,7 +89,7 @@ test('pasted numbers give a table, and CSV that no spreadsheet runs', '', async 
 
 test('more numbers than one check takes are refused, and not cut off', '', async (tab) => {
   await check(tab, `${FREE},`.repeat(1001));
-  await sees(tab, 'Give 1 to 1,000 numbers');
+  await sees(tab, 'Enter 1 to 1,000 numbers');
 });
 
 test('CLEAR goes when the number, the brand or the tenant changes', '', async (tab) => {
@@ -138,10 +138,10 @@ test(
       evidence: [],
     };
     for (const [answer, word] of [
-      [{ status: 502, body: 'Bad Gateway' }, 'NO ANSWER'],
-      [{ body: '{"results":[{"verdict":"CLEAR"' }, 'NO ANSWER'],
-      [{ json: {} }, 'NO ANSWER'],
-      [{ json: { results: [clear, clear] } }, 'NO ANSWER'],
+      [{ status: 502, body: 'Bad Gateway' }, 'NO RESULT'],
+      [{ body: '{"results":[{"verdict":"CLEAR"' }, 'NO RESULT'],
+      [{ json: {} }, 'NO RESULT'],
+      [{ json: { results: [clear, clear] } }, 'NO RESULT'],
       [{ json: { results: [{ ...clear, may_call: false }] } }, 'UNKNOWN'],
       [{ json: { results: [{ ...clear, verdict: 'NEW' }] } }, 'UNKNOWN'],
     ]) {
@@ -164,7 +164,7 @@ test('a router that hangs gives no answer by the deadline', '', async (tab) => {
   });
   await press(tab, 'Check');
   await assertNothingAllows(tab);
-  await sees(tab, 'did not answer within 10 s');
+  await sees(tab, 'did not respond within 10 s');
 });
 
 test('CLEAR expires after a minute, on the screen and in the CSV', '', async (tab) => {
@@ -186,10 +186,10 @@ test(
     await tab.goto(router.url);
     await showClear(tab);
     await router.kill();
-    await sees(tab, 'The router no longer answers checks');
+    await sees(tab, 'The server is no longer available');
     await assertNothingAllows(tab);
     await press(tab, 'Check');
-    await verdictIs(tab, 'NO ANSWER');
+    await verdictIs(tab, 'NO RESULT');
     await assertNothingAllows(tab);
   },
   { failing: /net::ERR_/ },

@@ -57,7 +57,7 @@ test('a router', async (t) => {
   await t.test('serves the files as they are, under its content security policy', { skip: FROM_SOURCE }, async () => {
     for (const { name, path } of servedFiles()) {
       const answer = await cluster.fetch(name === 'index.html' ? '/' : `/console/${name}`);
-      assert.ok((await answer.text()) === read(path), `${name} differs: build anew, or set CONSOLE_FROM_SOURCE=1`);
+      assert.ok((await answer.text()) === read(path), `${name} differs: rebuild, or set CONSOLE_FROM_SOURCE=1`);
       assert.equal(answer.headers.get('content-security-policy'), POLICY);
     }
   });

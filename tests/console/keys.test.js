@@ -35,7 +35,7 @@ test('a key is asked for, is kept in the tab alone, and is gone after signing ou
   assert.ok(![tab.url(), ...addresses].some((address) => address.includes(adminKey)));
 
   await press(tab, 'Sign out');
-  await sees(tab, 'This router needs an API key');
+  await sees(tab, 'An API key is required');
   assert.deepEqual((await stored(tab)).session, []);
   assert.doesNotMatch(await tab.innerText('body'), /555/);
 });
@@ -48,12 +48,12 @@ test('a router that needs no key asks for none', '', async (tab, cluster) => {
 
 test('a tenant is made, and a key for it is made, rotated and revoked', '#/keys', async (tab) => {
   await signIn(tab, shared.router.adminKey);
-  await fill(tab, { 'Name of a new tenant': 'acme', 'Registries that it holds': 'federal' });
+  await fill(tab, { 'Tenant name': 'acme', 'Subscribe to registries': 'federal' });
   await press(tab, 'Create tenant');
   await rowOf(tab, 'Tenants', 'acme', 'federal: all').waitFor();
   await tab.getByRole('banner').getByLabel('Tenant').selectOption('acme');
 
-  await fill(tab, { 'Name of a new key': 'dialer' });
+  await fill(tab, { 'Key name': 'dialer' });
   await press(tab, 'Create key');
   const headers = { 'x-api-key': await tab.innerText('.secret') };
   const status = async () => (await shared.router.fetch('/api/v1/dnc/check/2015550100', { headers })).status;
@@ -67,7 +67,7 @@ test('a tenant is made, and a key for it is made, rotated and revoked', '#/keys'
   await tab.getByRole('button', { name: 'Revoke dialer' }).nth(1).waitFor();
   await press(old, 'Revoke dialer');
   await press(tab.getByRole('dialog'), 'Revoke');
-  await sees(tab, 'The key of dialer is revoked');
+  await sees(tab, 'Revoked the key for dialer');
   assert.equal(await status(), 401);
 });
 
@@ -81,7 +81,7 @@ test('a key that lacks a permission gets a sentence, and can do what it may', ''
     await go(tab, page);
     await sees(tab, 'Your key does not allow this');
   }
-  await sees(tab, 'Following');
+  await sees(tab, 'Streaming');
   await cluster.optOut('2015550123');
   await rowOf(tab, 'Events', '+12015550123').waitFor();
 });
@@ -94,7 +94,7 @@ test('a key that is revoked signs out at its next request', '', async (tab, clus
   await verdictIs(tab, 'CLEAR');
   await cluster.api('DELETE', `/dnc/keys/${key.id}`);
   await press(tab, 'Check');
-  await sees(tab, 'The router no longer takes your key');
+  await sees(tab, 'Your API key is no longer valid');
   assert.doesNotMatch(await tab.innerText('body'), /CLEAR/);
   assert.deepEqual((await stored(tab)).session, []);
 });
@@ -110,7 +110,7 @@ test('who has to sign in again goes on for the same tenant', '', async (tab, clu
   await tenant.selectOption('again');
   await tab.route('**/dnc/suppression?*', (route) => route.fulfill({ status: 401, json: {} }), { times: 1 });
   await tab.getByRole('link', { name: 'Opt-outs' }).click();
-  await sees(tab, 'The router no longer takes your key');
+  await sees(tab, 'Your API key is no longer valid');
   await signIn(tab, shared.router.adminKey);
   await sees(tab, 'Add an opt-out');
   assert.equal(await tenant.inputValue(), 'again');

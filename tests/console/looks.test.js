@@ -81,7 +81,7 @@ looks('a table of verdicts', '', 'check-many', (tab) =>
 );
 
 looks('the page of lists', '#/lists', 'lists', async (tab) => {
-  await fill(tab, { 'Date of the list': day(), 'Areas that it covers': '201' });
+  await fill(tab, { 'List date': day(), 'Area codes covered': '201' });
   await drop(tab, 'area-201.txt', [...numbers(22, ['201']), '201555O199'].join('\n'));
   await sees(tab, 'Dry run: nothing was changed');
   await rowOf(tab, 'Versions', 'active').waitFor();
@@ -89,12 +89,12 @@ looks('the page of lists', '#/lists', 'lists', async (tab) => {
 
 looks('the page of opt-outs', '#/opt-outs', 'opt-outs', (tab) => rowOf(tab, 'Opt-outs', 'web form').waitFor());
 
-looks('a question', '#/opt-outs', '', (tab) => press(tab, 'Release +12125550142'));
+looks('a question', '#/opt-outs', '', (tab) => press(tab, 'Remove +12125550142'));
 
 looks('the page of the cluster', '#/cluster', 'cluster', (tab) => rowOf(tab, 'Shards', 'leader').waitFor());
 
 looks('the live page', '#/live', 'live', async (tab, cluster) => {
-  await sees(tab, 'Following');
+  await sees(tab, 'Streaming');
   await cluster.optOut('3125550188');
   await cluster.api('DELETE', '/dnc/suppression/4155550177?reason=asked&removed_by=ada');
   const samples = tab.locator('[aria-label=Samples] tbody tr');
@@ -129,7 +129,7 @@ looks(
   '',
   async (tab, cluster) => {
     await tab.goto((await cluster.addRouter({ keys: true })).url);
-    await sees(tab, 'This router needs an API key');
+    await sees(tab, 'An API key is required');
   },
   { failing: /401/ },
 );

@@ -35,25 +35,25 @@ test('a list that is too old is marked, area by area', '', async (tab, cluster) 
   await cluster.load('old', ['2025550100'], { covers: '202', daysAgo: 40 });
   await cluster.load('old', ['2015550100']);
   await go(tab, 'Lists');
-  await rowOf(tab, 'Registries', 'litigation', 'too old').waitFor();
+  await rowOf(tab, 'Registries', 'litigation', 'expired').waitFor();
   await press(tab, 'old');
-  await sees(tab, '1 too old');
+  await sees(tab, '1 expired');
   await sees(tab, '1 covered');
   await cluster.api('DELETE', '/dnc/registries/old');
 });
 
 test('a dropped file is tried first, gives its failed lines, loads and is rolled back', '', async (tab, cluster) => {
   await openRegistry(tab, cluster, 'dropped');
-  await fill(tab, { 'Date of the list': day(), 'Areas that it covers': '201' });
+  await fill(tab, { 'List date': day(), 'Area codes covered': '201' });
   await drop(tab, 'new.txt', '2015550110\n2015550111\nnonsense\n2015550112\n');
-  await sees(tab, '3 numbers read, 1 line failed');
-  assert.match(await downloaded(tab, 'Download the lines that failed'), /nonsense,not a number/);
+  await sees(tab, '3 numbers read, 1 invalid row');
+  assert.match(await downloaded(tab, 'Download invalid rows'), /nonsense,not a number/);
   assert.equal(await cluster.verdict('2015550112'), 'CLEAR');
 
   await press(tab, 'Load into dropped');
-  await agree(tab, 'Load all the same');
-  await sees(tab, /of dropped answers checks now: 1 added/);
-  await rowOf(tab, 'Versions', 'active', '1 added, 0 removed, 1 failed').waitFor();
+  await agree(tab, 'Load anyway');
+  await sees(tab, /of dropped is now active: 1 added/);
+  await rowOf(tab, 'Versions', 'active', '1 added, 0 removed, 1 invalid').waitFor();
   await sees(tab.getByRole('list', { name: 'Syncs' }), /Version \d+: 1 added/);
   assert.equal(await cluster.verdict('2015550112'), 'LISTED');
 
@@ -62,17 +62,17 @@ test('a dropped file is tried first, gives its failed lines, loads and is rolled
   assert.equal(await cluster.verdict('2015550112'), 'LISTED');
   await press(tab, 'Roll back');
   await agree(tab, 'Roll back');
-  await sees(tab, /of dropped answers checks now$/);
-  assert.equal(await tab.getByText('answers checks now').count(), 1);
+  await sees(tab, /of dropped is now active$/);
+  assert.equal(await tab.getByText('is now active').count(), 1);
   assert.equal(await cluster.verdict('2015550112'), 'CLEAR');
 });
 
 test('a dry run counts only for its own settings', '', async (tab, cluster) => {
   await openRegistry(tab, cluster, 'tried');
-  await fill(tab, { 'Date of the list': day(), 'Areas that it covers': '201' });
+  await fill(tab, { 'List date': day(), 'Area codes covered': '201' });
   await drop(tab, 'same.txt', '2015550110\n2015550111\n');
   await sees(tab, 'Load into tried');
-  await fill(tab, { 'Areas that it covers': '202' });
+  await fill(tab, { 'Area codes covered': '202' });
   assert.equal(await tab.getByRole('button', { name: 'Load into tried' }).count(), 0);
 });
 
@@ -81,13 +81,13 @@ test(
   '',
   async (tab, cluster) => {
     await openRegistry(tab, cluster, 'guarded');
-    await fill(tab, { 'Date of the list': day(20), 'Areas that it covers': '201' });
+    await fill(tab, { 'List date': day(20), 'Area codes covered': '201' });
     await drop(tab, 'wrong.txt', '2015550118\n2015550119\n');
     await sees(tab, 'what answers now is newer');
     await press(tab, 'Load into guarded');
     await rowOf(tab, 'Versions', 'held', '2 added, 2 removed').waitFor();
     assert.equal(await cluster.verdict('2015550118'), 'CLEAR');
-    assert.equal(await tab.getByLabel('Date of the list').inputValue(), '');
+    assert.equal(await tab.getByLabel('List date').inputValue(), '');
   },
   { failing: /409/ },
 );
@@ -105,7 +105,7 @@ test('while a write waits, nothing else is typed and its page is not left', '', 
     await new Promise((left) => addEventListener('hashchange', () => left()));
   });
   await write.continue();
-  await sees(tab, '+12015550126 is listed now');
+  await sees(tab, '+12015550126 is now on your internal DNC list');
   assert.match(tab.url(), /opt-outs$/);
 });
 
@@ -117,15 +117,15 @@ test('a version that is held is activated by force, after its objections are sho
   await press(tab, 'held');
   await press(tab, /^Activate version/);
   await sees(tab.getByRole('dialog'), 'what answers now is newer');
-  await agree(tab, 'Activate by force');
-  await sees(tab, 'of held answers checks now');
+  await agree(tab, 'Activate anyway');
+  await sees(tab, 'of held is now active');
 });
 
 test('an opt-out is added, found, exported, and released after a question', '#/opt-outs', async (tab, cluster) => {
   await cluster.optOut('2015550121');
   await fill(tab, { 'Phone number': '201-555-0120', Reason: 'by letter', 'Added by': 'ada' });
   await press(tab, 'Add');
-  await sees(tab, '+12015550120 is listed now');
+  await sees(tab, '+12015550120 is now on your internal DNC list');
   assert.equal(await cluster.verdict('2015550120'), 'LISTED');
 
   await fill(tab, { 'Search for': '(201) 555-0120' });
@@ -134,10 +134,10 @@ test('an opt-out is added, found, exported, and released after a question', '#/o
   assert.equal(await rowOf(tab, 'Opt-outs', '+12015550121').count(), 0);
   assert.match(await downloaded(tab, 'Export all as CSV'), /,\+12015550120,internal,/);
 
-  await press(tab, 'Release +12015550120');
-  await fill(tab, { Why: 'asked to be called', 'Released by': 'bo' });
-  await agree(tab, 'Release');
-  await sees(tab, 'is released. Other opt-outs and lists may still stand');
+  await press(tab, 'Remove +12015550120');
+  await fill(tab, { 'Reason for removal': 'asked to be called', 'Removed by': 'bo' });
+  await agree(tab, 'Remove');
+  await sees(tab, 'Removed the opt-out for +12015550120. Other opt-outs and lists may still apply');
   assert.equal(await cluster.verdict('2015550120'), 'CLEAR');
   await tab.getByLabel('Search by').selectOption('removed');
   await press(tab, 'Search');
@@ -155,9 +155,9 @@ test(
     await tab.route('**/dnc/suppression', loseAnswer, { times: 1 });
     await fill(tab, { 'Phone number': '2015550125', Reason: 'twice', 'Added by': 'ada' });
     await press(tab, 'Add');
-    await sees(tab, 'It is not known whether the change was made');
+    await sees(tab, 'The change may or may not have been saved');
     await press(tab, 'Add');
-    await sees(tab, 'is listed now');
+    await sees(tab, 'is now on your internal DNC list');
     assert.equal((await cluster.api('GET', '/dnc/suppression?number=2015550125')).suppressions.length, 1);
   },
   { failing: /ERR_FAILED/ },
@@ -167,20 +167,20 @@ test(
   'files of numbers and exports are imported, and what is not listed is named',
   '#/opt-outs',
   async (tab, cluster) => {
-    await fill(tab, { 'Reason for all': 'web form', 'Imported by': 'crm' });
+    await fill(tab, { 'Reason for all numbers': 'web form', 'Imported by': 'crm' });
     await drop(
       tab,
       'form.csv',
       '\ufeffname,phone_number\r\n"Example, Bo",201-555-0130\r\n"Cy,2015550131\r\nDi,none\r\n',
     );
     await press(tab, 'Import');
-    await sees(tab, 'Added: 2. Not listed: 1.');
-    await rowOf(tab, 'Not listed', 'none').waitFor();
+    await sees(tab, 'Added: 2. 1 row could not be imported.');
+    await rowOf(tab, 'Not imported', 'none').waitFor();
     assert.equal(await cluster.verdict('2015550131'), 'LISTED');
 
     await drop(tab, 'export.csv', await downloaded(tab, 'Export all as CSV'));
     await press(tab, 'Import');
-    await sees(tab, /Added: 0\. There already: [1-9]/);
+    await sees(tab, /Added: 0\. Already present: [1-9]/);
   },
 );
 
@@ -210,7 +210,7 @@ test(
 
     await tab.route('**/cluster/status', (route) => route.abort());
     await tab.evaluate(() => document.dispatchEvent(new Event('visibilitychange')));
-    await sees(tab, 'The router gave no answer');
+    await sees(tab, 'The server did not respond');
     assert.equal(await tab.locator('.banner, table').count(), 0);
   },
   { failing: /ERR_FAILED/ },
@@ -221,9 +221,9 @@ test('checks show up as a rate with their p99', '#/live', async (tab) => {
     parseFloat(await tab.locator('.tiles div', { hasText: name }).locator('dd').innerText());
   await until('a rate is shown', async () => {
     await shared.router.api('GET', '/dnc/check/2015550100');
-    return (await figure('LISTED a second')) > 0 && (await figure('p99')) > 0;
+    return (await figure('LISTED per second')) > 0 && (await figure('p99')) > 0;
   });
-  await tab.getByText('The charts as a table').click();
+  await tab.getByText('Chart data as a table').click();
   await rowOf(tab, 'Samples', /\d\d:\d\d/).waitFor();
 });
 
@@ -255,10 +255,10 @@ test('rates and the p99 are counted over all APIs, and not across a restart', ''
 });
 
 test('events pass their filter, and those of a pause come after it', '#/live', async (tab, cluster) => {
-  await sees(tab, 'Following');
-  await fill(tab, { 'Number begins with': '201-555-014' });
+  await sees(tab, 'Streaming');
+  await fill(tab, { 'Number starts with': '201-555-014' });
   await press(tab, 'Filter');
-  await sees(tab, 'Following');
+  await sees(tab, 'Streaming');
   await cluster.optOut('2015550139');
   await cluster.optOut('2015550140');
   await rowOf(tab, 'Events', 'number.suppressed', '+12015550140').waitFor();
@@ -297,7 +297,7 @@ test('a page that is hidden or left asks for nothing', '#/keys', async (tab) => 
   await go(tab, 'Live');
   for (const stop of [() => hide(true), () => go(tab, 'Keys and tenants')]) {
     await hide(false);
-    await sees(tab, 'Following');
+    await sees(tab, 'Streaming');
     await stop();
     const before = await tab.evaluate(() => window.seen.requests);
     await until('the stream and all pauses have ended', () =>

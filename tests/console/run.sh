@@ -2,12 +2,12 @@
 # Lints and tests the console (docs/console.md).
 #
 #   run.sh lint           types, eslint, formatting
-#   run.sh format         mends the formatting
+#   run.sh format         fixes the formatting
 #   run.sh test [FILE]    browser tests against the binary in $DNC, or `dnc` on the PATH
-#   run.sh screenshots    makes docs/console/*.png anew; small ones, if pngquant is there
-#   run.sh types          makes types/api.d.ts anew, from the binary's OpenAPI document
+#   run.sh screenshots    regenerates docs/console/*.png, compressed if pngquant is installed
+#   run.sh types          regenerates types/api.d.ts from the binary's OpenAPI document
 #
-# CONSOLE_FROM_SOURCE=1 serves router/console/ as it is on disk, and not as the binary has it. CHROMIUM names the browser.
+# CONSOLE_FROM_SOURCE=1 serves router/console/ from disk instead of from the binary. CHROMIUM is the path of the browser.
 set -euo pipefail
 
 if [[ ${DNC:-} == */* ]]; then DNC=$(realpath "$DNC"); fi

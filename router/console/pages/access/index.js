@@ -21,6 +21,8 @@ import {
 import tenants from './tenants.js';
 
 const ROLES = ['telephony', 'reader', 'compliance', 'security', 'operator', 'admin'];
+/** @type {Record<string, string>} */
+const STATES = { live: 'active', ended: 'expired' };
 const DAY_S = DAY_MS / 1000;
 
 /** @param {Page} page */
@@ -30,7 +32,7 @@ export default function access(page) {
   keys.run();
 
   const secret = (/** @type {Api.CreatedKey} */ { key, secret }) => [
-    html`<p>The key of <b>${key?.name}</b>. Copy it now: it is never shown again.</p><p><code class="secret">${secret}</code></p>`,
+    html`<p>New key for <b>${key?.name}</b>. Copy it now: it will not be shown again.</p><p><code class="secret">${secret}</code></p>`,
     button('Hide', () => change.clear()),
   ];
 
@@ -46,14 +48,14 @@ export default function access(page) {
 
   /** @param {Api.ApiKey} key */
   async function rotate({ id, name, expires_at: end }) {
-    const days = field('Days until the new key ends', 'days', {
+    const days = field('New key expires in (days)', 'days', {
       type: 'number',
       hint: end ? '' : 'never',
       required: !!end,
     });
     const fields = await confirmed(
-      `Rotate the key of ${name}?`,
-      'A new key is made, and this one ends within a day.',
+      `Rotate the key for ${name}?`,
+      'This creates a new key. The old key expires within 24 hours.',
       'Rotate',
       days,
     );
@@ -65,35 +67,31 @@ export default function access(page) {
   /** @param {Api.ApiKey} key */
   async function revoke({ id, name }) {
     if (
-      !(await confirmed(
-        `Revoke the key of ${name}?`,
-        `No router takes key ${id} any more. This cannot be taken back.`,
-        'Revoke',
-      ))
+      !(await confirmed(`Revoke the key for ${name}?`, `Key ${id} will stop working. This cannot be undone.`, 'Revoke'))
     )
       return;
     change.once(() =>
-      call('DELETE /api/v1/dnc/keys/{id}', { path: { id } }).then(() => `The key of ${name} is revoked.`),
+      call('DELETE /api/v1/dnc/keys/{id}', { path: { id } }).then(() => `Revoked the key for ${name}.`),
     );
   }
 
   const creating = form(
     create,
-    field('Name of a new key', 'name', { required: true }),
+    field('Key name', 'name', { required: true }),
     select('Role', 'role', ROLES),
-    field('Days until it ends', 'days', { type: 'number', hint: 'never' }),
-    field('Numbers a second', 'rate', { type: 'number', hint: 'no limit' }),
-    field('For the whole cluster', 'whole', { type: 'checkbox' }),
+    field('Expires in (days)', 'days', { type: 'number', hint: 'never' }),
+    field('Numbers per second', 'rate', { type: 'number', hint: 'no limit' }),
+    field('Cluster-wide', 'whole', { type: 'checkbox' }),
     submit('Create key'),
   );
   const list = (/** @type {Api.Keys} */ { keys }) => [
     table('Keys', keys, {
       Name: (it) => [it.name, hint(html`<code>${it.id}</code>`)],
       Role: (it) => it.role,
-      Tenant: (it) => it.tenant || 'whole cluster',
-      State: (it) => badge(it.state === 'live' ? 'info' : '', it.state),
-      Ends: (it) => time(it.revoked_at || it.expires_at),
-      'Numbers a second': (it) => (it.numbers_per_s ? count(it.numbers_per_s) : 'no limit'),
+      Tenant: (it) => it.tenant || 'cluster-wide',
+      State: (it) => badge(it.state === 'live' ? 'info' : '', STATES[it.state] ?? it.state),
+      Expires: (it) => time(it.revoked_at || it.expires_at),
+      'Numbers per second': (it) => (it.numbers_per_s ? count(it.numbers_per_s) : 'no limit'),
       Actions: (it) =>
         it.state === 'live'
           ? row(

@@ -13,22 +13,22 @@ export default function tenants(page) {
     await call('POST /api/v1/dnc/tenants', { json: { name, holds } });
     all.refresh();
     dispatchEvent(new Event('tenants-changed'));
-    return `The tenant ${name} is there.`;
+    return `Created tenant ${name}.`;
   });
 
   const list = (/** @type {Api.Tenants} */ { tenants }) => [
     table('Tenants', tenants, {
       Name: (it) => it.name,
-      'Is answered from': ({ holds }) =>
+      'Subscribed to': ({ holds }) =>
         holds === 'everything' ? 'all shared registries' : pairs(holds) || 'no shared registry',
-      'Must be covered by': ({ requires }) =>
-        [requires.federal && 'a federal registry', pairs(requires.registries)].filter(Boolean).join(' · ') || 'nothing',
+      'Required coverage': ({ requires }) =>
+        [requires.federal && 'a federal registry', pairs(requires.registries)].filter(Boolean).join(' · ') || 'none',
     }),
     tenants.flatMap((it) => it.notes ?? []).map((text) => note('warn', text)),
     form(
       (fields) => creating.once(fields),
-      field('Name of a new tenant', 'name', { required: true }),
-      field('Registries that it holds', 'registries', { hint: 'all' }),
+      field('Tenant name', 'name', { required: true }),
+      field('Subscribe to registries', 'registries', { hint: 'all' }),
       submit('Create tenant'),
     ),
   ];

@@ -25,7 +25,7 @@ export default function check(page) {
       .split(/[\n,;]/)
       .map((text) => text.trim())
       .filter(Boolean);
-    if (!asked.length || asked.length > MOST_NUMBERS) throw new Failure(`Give 1 to ${count(MOST_NUMBERS)} numbers.`);
+    if (!asked.length || asked.length > MOST_NUMBERS) throw new Failure(`Enter 1 to ${count(MOST_NUMBERS)} numbers.`);
     const json = {
       phone_numbers: asked,
       brand: brand || undefined,
@@ -39,7 +39,8 @@ export default function check(page) {
       seconds: 10,
       readOnly: true,
     });
-    if (results?.length !== asked.length) throw new Failure('The answer does not fit the question.');
+    if (results?.length !== asked.length)
+      throw new Failure('The response does not match the numbers that you entered.');
     opened = results.length === 1 ? results[0] : undefined;
     return { asked, results, at, askedAt, expired: '' };
   });
@@ -54,13 +55,13 @@ export default function check(page) {
   page.repeat(1, async () => {
     const { value } = checked;
     if (value && !value.expired && Math.abs(Date.now() - value.askedAt) > FRESH_MS)
-      expire(value, 'The answer is more than a minute old.');
+      expire(value, 'This result is more than a minute old.');
   });
   page.repeat(2, async (signal) => {
     const { value } = checked;
     if (!value || value.expired) return;
     await request('GET /readyz', { signal, seconds: 5 }, (answer) => answer.text()).catch(() => {
-      if (!signal.aborted) expire(value, 'The router no longer answers checks.');
+      if (!signal.aborted) expire(value, 'The server is no longer available.');
     });
   });
 
@@ -85,11 +86,11 @@ export default function check(page) {
       queueMicrotask(() => document.getElementById('why')?.focus());
     };
     const rows = results.map((answer, at) => ({ answer, input: asked[at], verdict: verdictOf(answer, !expired) }));
-    const all = table('Answers', rows, {
+    const all = table('Results', rows, {
       Input: (it) => it.input,
       Verdict: (it) => badge(VERDICTS[it.verdict][0], it.verdict),
       Reason: (it) => reasonOf(it.answer),
-      Evidence: (it) => (it.answer.error ? '' : button('Why', () => open(it.answer), it.input)),
+      Evidence: (it) => (it.answer.error ? '' : button('Details', () => open(it.answer), it.input)),
     });
     const csv = button('Download CSV', () => save(`checks-${day()}.csv`, answersAsCsv(asked, results, !expired)));
     const number = opened && !opened.error ? opened.phone_number : '';
@@ -97,7 +98,7 @@ export default function check(page) {
     return [
       rows.length > 1 ? card(some(rows.length, 'number'), all, row(csv)) : '',
       opened && number
-        ? html`<section><h2 id="why" tabindex="-1">Why: ${number}</h2>${why(opened)}${row(rows.length > 1 ? '' : csv, history)}</section>`
+        ? html`<section><h2 id="why" tabindex="-1">Evidence for ${number}</h2>${why(opened)}${row(rows.length > 1 ? '' : csv, history)}</section>`
         : '',
     ];
   }
@@ -109,12 +110,12 @@ export default function check(page) {
   };
   const inputs = [
     html`<label class="wide">Phone numbers<textarea name="numbers" rows="2" required autofocus spellcheck="false"
-      placeholder="201-555-0100, or paste many" @keydown=${sendOnEnter}></textarea></label>`,
+      placeholder="201-555-0100, or paste a list" @keydown=${sendOnEnter}></textarea></label>`,
     field('Brand', 'brand', { hint: 'any' }),
     field('Campaign', 'campaign', { hint: 'any' }),
     submit('Check'),
   ];
   return () => html`<section @input=${() => checked.clear()}>${form((fields) => checked.run(fields), inputs)}</section>
-    <div role="status">${checked.error ? banner('warn', 'NO ANSWER', 'Do not call.', checked.error.message) : shown(checked, summary)}</div>
+    <div role="status">${checked.error ? banner('warn', 'NO RESULT', 'Do not call: the check failed.', checked.error.message) : shown(checked, summary)}</div>
     ${checked.value && details(checked.value)}`;
 }

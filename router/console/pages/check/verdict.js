@@ -5,10 +5,10 @@ import { words } from '../../format.js';
 
 /** @type {Record<string, [tone: Tone, meaning: string]>} */
 export const VERDICTS = {
-  CLEAR: ['good', 'You may call.'],
+  CLEAR: ['good', 'No list, opt-out or rule blocks this number.'],
   LISTED: ['bad', 'Do not call.'],
-  UNKNOWN: ['warn', 'Do not call: it cannot be told.'],
-  INVALID: ['warn', 'Do not call: this was not checked.'],
+  UNKNOWN: ['warn', 'Do not call: this number could not be verified.'],
+  INVALID: ['warn', 'Do not call: this is not a valid phone number.'],
   EXPIRED: ['warn', 'Do not call: check again.'],
 };
 

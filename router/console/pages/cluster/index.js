@@ -10,7 +10,7 @@ function health(status) {
   const [tone, word] = status.healthy ? ['info', 'Healthy'] : down ? ['bad', 'Down'] : ['warn', 'Degraded'];
   return [
     html`<div class="banner small ${tone}" role="status"><strong>${word}</strong>
-      ${some(status.failures_tolerated, 'node')} may fail before a shard has no majority.</div>`,
+      Can survive ${some(status.failures_tolerated, 'node failure')}.</div>`,
     status.problems.map((it) =>
       note(
         it.severity === 'down' ? 'bad' : it.severity === 'notice' ? '' : 'warn',
@@ -20,19 +20,19 @@ function health(status) {
     tiles({
       'Shards with a leader': `${status.shards_led} of ${status.shards}`,
       'Missing a replica': status.shards_under_replicated,
-      'Without a majority': status.shards_without_majority,
-      'Revision of the catalog': count(status.revision),
+      'Without a quorum': status.shards_without_majority,
+      'Catalog revision': count(status.revision),
     }),
   ];
 }
 
 /** @param {Api.ClusterMember} member */
 function certificate({ certificate_ends_at: end }) {
-  if (!end) return 'none known';
+  if (!end) return 'none reported';
   const days = Math.floor((Date.parse(end) - Date.now()) / DAY_MS);
   return [
     time(end),
-    badge(days < 0 ? 'bad' : days < 7 ? 'warn' : '', days < 0 ? 'ended' : `${some(days, 'day')} left`),
+    badge(days < 0 ? 'bad' : days < 7 ? 'warn' : '', days < 0 ? 'expired' : `${some(days, 'day')} left`),
   ];
 }
 
@@ -43,9 +43,9 @@ function processes({ members }) {
       Process: (it) => `${it.role} ${it.id ?? ''}`,
       Address: (it) => it.address,
       Latency: ({ round_trip_ms: ms }) => (typeof ms === 'number' ? `${count(ms)} ms` : '–'),
-      Release: (it) => it.version || 'not known',
+      Release: (it) => it.version || 'unknown',
       'Feature level': (it) => it.level,
-      'Certificate ends': certificate,
+      'Certificate expires': certificate,
     }),
     hint('Latency is the round trip from the router that serves this page.'),
   ];
@@ -58,24 +58,24 @@ const nodes = (/** @type {Api.ClusterStatus} */ status) =>
     State: (it) =>
       it.answers
         ? badge(it.duty === 'serving' ? 'info' : 'warn', it.duty)
-        : [badge('bad', 'does not answer'), hint(it.error)],
+        : [badge('bad', 'not responding'), hint(it.error)],
     Replicas: (it) => [
       it.replicas,
       it.failed ? badge('bad', `${it.failed} failed`) : '',
       it.incoming ? badge('', `${it.incoming} incoming`) : '',
     ],
-    Leads: (it) => it.leaders,
+    'Shards led': (it) => it.leaders,
     Size: (it) => bytes(it.bytes),
   });
 
 /** @param {Api.ClusterStatus} status */
 function moves({ plan }) {
-  if (!plan) return hint('No replica is being moved.');
-  const left = typeof plan.seconds_left === 'number' ? `about ${duration(plan.seconds_left)}` : 'not known';
+  if (!plan) return hint('No replicas are being moved.');
+  const left = typeof plan.seconds_left === 'number' ? `about ${duration(plan.seconds_left)}` : 'unknown';
   return html`<p>${plan.why} (${plan.state})</p>
     <p><progress class="info" max=${plan.moves} value=${plan.done} aria-hidden="true"></progress>
-    ${plan.done} of ${some(plan.moves, 'move')} done, ${bytes(plan.bytes_left)} to go.
-    Time left: ${left}${plan.time_is_assumed ? ' (assumed)' : ''}.</p>`;
+    ${plan.done} of ${some(plan.moves, 'move')} done, ${bytes(plan.bytes_left)} remaining.
+    Time left: ${left}${plan.time_is_assumed ? ' (at an assumed speed)' : ''}.</p>`;
 }
 
 /** @type {Record<string, Tone>} */
@@ -84,11 +84,11 @@ const REPLICA_TONES = { leader: 'info', follower: '', incoming: '', loading: 'wa
 const shards = (/** @type {Api.ClusterShards} */ { shards }) =>
   table('Shards', shards, {
     Shard: (it) => it.shard,
-    'Replicas, by node': (it) =>
+    'Replicas by node': (it) =>
       [...it.replicas]
         .sort((a, b) => a.node - b.node)
         .map(({ node, state }) => badge(REPLICA_TONES[state] ?? 'bad', `${node} ${state}`)),
-    'May fail': (it) => it.failures_tolerated ?? badge('bad', 'no majority'),
+    'Failures tolerated': (it) => it.failures_tolerated ?? badge('bad', 'no quorum'),
     Numbers: (it) => count(it.numbers),
     'Opt-outs': (it) => count(it.suppressions),
     Move: ({ move }) => (move ? `node ${move.from} to ${move.to}` : '–'),
@@ -103,7 +103,7 @@ export default function cluster(page) {
       health(it),
       card('Nodes', nodes(it)),
       card('Processes', processes(it)),
-      card('Moves', moves(it)),
+      card('Rebalancing', moves(it)),
       card('Shards', shown(placed, shards)),
     ]);
 }

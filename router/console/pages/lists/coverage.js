@@ -4,7 +4,7 @@ import { count, DAY_MS, some } from '../../format.js';
 import { badge, folded, hint, html, note, row, table } from '../../ui.js';
 
 /** @type {Record<string, [Tone, string]>} */
-const STATES = { covered: ['info', '✓'], 'too old': ['bad', '!'], 'not covered': ['', '–'] };
+const STATES = { covered: ['info', '✓'], expired: ['bad', '!'], 'not covered': ['', '–'] };
 
 /** @param {Api.Registry} registry */
 export function coverage(registry) {
@@ -13,7 +13,7 @@ export function coverage(registry) {
   const ages = !['partner', 'wireless'].includes(registry.type);
   const states = new Map(registry.uncovered?.map((area) => [area, 'not covered']));
   for (const it of registry.coverage)
-    states.set(it.area, ages && Date.parse(it.list_date) < earliest ? 'too old' : 'covered');
+    states.set(it.area, ages && Date.parse(it.list_date) < earliest ? 'expired' : 'covered');
 
   const legend = Object.entries(STATES).map(([state, [tone, sign]]) => {
     const many = [...states.values()].filter((it) => it === state).length;
@@ -23,21 +23,21 @@ export function coverage(registry) {
     const [tone, sign] = STATES[state];
     return html`<li class=${tone} title=${state}>${area}<span role="img" aria-label=${state}>${sign}</span></li>`;
   });
-  const files = table('Covered areas', registry.coverage, {
-    Area: (it) => it.area,
-    'List of': (it) => it.list_date,
+  const files = table('Covered area codes', registry.coverage, {
+    'Area code': (it) => it.area,
+    'List date': (it) => it.list_date,
     Numbers: (it) => count(it.numbers),
     File: (it) => it.file,
   });
   return [
     registry.covers_everywhere
-      ? hint(`Its list of ${registry.oldest_list_date} covers all of ${registry.jurisdiction || 'the world'}.`)
+      ? hint(`The list dated ${registry.oldest_list_date} covers all of ${registry.jurisdiction || 'the world'}.`)
       : '',
-    states.size ? [row(legend), html`<ul class="areas" tabindex="0" aria-label="Areas">${cells}</ul>`] : '',
+    states.size ? [row(legend), html`<ul class="areas" tabindex="0" aria-label="Area codes">${cells}</ul>`] : '',
     registry.notes?.map((text) => note('warn', text)),
     registry.waivers.map((it) =>
-      hint(`Waived: ${it.areas}${it.except?.length ? ` but ${it.except}` : ''} (${it.because})`),
+      hint(`Waived: ${it.areas}${it.except?.length ? ` except ${it.except}` : ''} (${it.because})`),
     ),
-    registry.coverage.length ? folded(`Dates and files of ${some(registry.coverage.length, 'area')}`, files) : '',
+    registry.coverage.length ? folded(`Dates and files for ${some(registry.coverage.length, 'area code')}`, files) : '',
   ];
 }

@@ -11,7 +11,7 @@ function age({ stale_in_days: left, max_age_days: limit, type }) {
   const days = limit - left;
   if (type === 'partner' || type === 'wireless') return `${some(days, 'day')}, no limit`;
   const tone = left < 0 ? 'bad' : left <= limit / 4 ? 'warn' : 'info';
-  const remark = { bad: 'too old', warn: `${some(left, 'day')} left`, info: '' }[tone];
+  const remark = { bad: 'expired', warn: `${some(left, 'day')} left`, info: '' }[tone];
   return html`<progress class=${tone} max=${limit} value=${days} aria-hidden="true"></progress>
     ${days} of ${some(limit, 'day')} ${remark && badge(tone, remark)}`;
 }

@@ -31,30 +31,30 @@ function send({ files, query }, more, options = {}) {
 /** @param {Api.Import} found */
 function findings(found) {
   const { rejects, rejects_left_out: leftOut } = found;
-  const areas = table('Changes by area', found.areas, {
-    Area: (it) => [it.area ?? 'all', it.stopped ? badge('warn', 'beyond the guard') : ''],
+  const areas = table('Changes by area code', found.areas, {
+    'Area code': (it) => [it.area ?? 'all', it.stopped ? badge('warn', 'exceeds the safety limit') : ''],
     Before: (it) => count(it.before),
     After: (it) => count(it.after),
   });
   return [
     note(
       'info',
-      `Dry run: nothing was changed. ${some(found.processed, 'number')} read, ${some(found.failed, 'line')} failed.`,
+      `Dry run: nothing was changed. ${some(found.processed, 'number')} read, ${some(found.failed, 'invalid row')}.`,
     ),
-    found.files.slice(0, 10).map((it) => hint(`${it.name}: ${it.format}, of ${it.list_date}. ${it.read_as}`)),
+    found.files.slice(0, 10).map((it) => hint(`${it.name}: ${it.format}, dated ${it.list_date}. ${it.read_as}`)),
     found.objections.map((it) => note('warn', `${it.message}. What to do: ${it.remedy}.`)),
     found.notes.map(hint),
-    hint('It compares counts. A load that drops too many numbers is held, and waits under Versions.'),
-    found.areas.length > 5 ? folded('Changes by area', areas) : areas,
+    hint('A dry run compares only counts. A list that removes too many numbers is held for review under Versions.'),
+    found.areas.length > 5 ? folded('Changes by area code', areas) : areas,
     found.failed
-      ? table('Lines that failed', found.bad_lines, {
+      ? table('Invalid rows', found.bad_lines, {
           File: (it) => it.file,
           Line: (it) => it.line,
-          Why: (it) => it.error,
+          Error: (it) => it.error,
         })
       : '',
-    rejects ? row(button('Download the lines that failed', () => save('failed-lines.csv', rejects))) : '',
-    leftOut ? hint(`The download lacks ${some(leftOut, 'line')}.`) : '',
+    rejects ? row(button('Download invalid rows', () => save('failed-lines.csv', rejects))) : '',
+    leftOut ? hint(`The download omits ${some(leftOut, 'row')}.`) : '',
   ];
 }
 
@@ -71,7 +71,7 @@ export default function load(page, changed) {
   const loading = page.task(async (_, /** @type {Load} */ load, /** @type {Query} */ more) => {
     const it = await send(load, more).finally(changed);
     return [
-      `Version ${it.version} of ${it.registry} answers checks now: ${count(it.added)} added, ${count(it.dropped)} removed.`,
+      `Version ${it.version} of ${it.registry} is now active: ${count(it.added)} added, ${count(it.dropped)} removed.`,
       it.notes.map(hint),
     ];
   });
@@ -83,8 +83,8 @@ export default function load(page, changed) {
    * @param {NonNullable<typeof dryRun.value>} tried
    */
   async function go({ load, found: { failed } }) {
-    const effect = `${some(failed, 'line')} cannot be read: numbers in them will not be listed.`;
-    if (failed && !(await confirmed(`Load into ${registry} all the same?`, effect, 'Load all the same'))) return;
+    const effect = `${some(failed, 'invalid row')} will be skipped. Numbers in skipped rows will not be on the list.`;
+    if (failed && !(await confirmed(`Load into ${registry} anyway?`, effect, 'Load anyway'))) return;
     forget();
     loading.once(load, { max_bad_lines: failed });
   }
@@ -124,11 +124,11 @@ export default function load(page, changed) {
   const settings = () =>
     form(
       tryOut,
-      dropZone('Drop list files here, or choose them. A dry run comes first.', files, take),
-      field('Date of the list', 'list_date', { type: 'date' }),
-      field('Areas that it covers', 'covers', { hint: 'as the file says' }),
-      field('It covers everything', 'everywhere', { type: 'checkbox' }),
-      field('Add to what is there', 'add', { type: 'checkbox' }),
+      dropZone('Drop or choose list files. A dry run comes first.', files, take),
+      field('List date', 'list_date', { type: 'date' }),
+      field('Area codes covered', 'covers', { hint: 'from the file' }),
+      field('Covers all area codes', 'everywhere', { type: 'checkbox' }),
+      field('Add to the current list', 'add', { type: 'checkbox' }),
       submit('Dry run'),
     );
   return {

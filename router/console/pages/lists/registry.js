@@ -18,9 +18,9 @@ function timeLine({ syncs, running, next_sync: next }) {
     ${hint(it.message)}</li>`;
   const progress = running?.total ? `${count(running.done)} of ${count(running.total)}` : '';
   return html`<ol class="timeline" tabindex="0" aria-label="Syncs">
-    ${next ? html`<li>${badge('', 'due')} ${time(next)}</li>` : ''}
+    ${next ? html`<li>${badge('', 'scheduled')} ${time(next)}</li>` : ''}
     ${running ? html`<li>${badge('info', 'running')} ${time(running.started_at)} ${running.phase} ${progress}</li>` : ''}
-    ${syncs.length ? syncs.map(past) : html`<li>None has ended yet.</li>`}
+    ${syncs.length ? syncs.map(past) : html`<li>No completed syncs.</li>`}
   </ol>`;
 }
 
@@ -47,12 +47,12 @@ export default function registry(page, changed) {
     return work().finally(refresh);
   });
   const activated = (/** @type {Api.Activated} */ it) =>
-    [`Version ${it.version} of ${it.registry} answers checks now`, ...(it.notes ?? [])].join('; ');
+    [`Version ${it.version} of ${it.registry} is now active`, ...(it.notes ?? [])].join('; ');
 
   /** @param {number} from */
   async function rollBack(from) {
-    const effect = `The version before answers checks again, on all routers. Numbers that only version ${from} lists are listed no more.`;
-    if (!(await confirmed(`Roll ${path.id} back?`, effect, 'Roll back'))) return;
+    const effect = `The previous version will become active on all servers. Numbers that are only in version ${from} will no longer be on this list.`;
+    if (!(await confirmed(`Roll back ${path.id}?`, effect, 'Roll back'))) return;
     change.once(() =>
       call('POST /api/v1/dnc/registries/{id}/rollback', { path, query: { from }, seconds: 120 }).then(activated),
     );
@@ -61,10 +61,13 @@ export default function registry(page, changed) {
   /** @param {Api.Version} it */
   async function activate({ version, state, report }) {
     const force = state === 'held';
-    const against = force ? report?.objections.map((it) => `Against it: ${it.message}.`) : [];
-    const effect = ['Numbers that only the active version lists are listed no more.', ...(against ?? [])].join(' ');
+    const against = force ? report?.objections.map((it) => `Failed safety check: ${it.message}.`) : [];
+    const effect = [
+      'Numbers that are only in the current version will no longer be on this list.',
+      ...(against ?? []),
+    ].join(' ');
     if (
-      !(await confirmed(`Activate version ${version} of ${path.id}?`, effect, force ? 'Activate by force' : 'Activate'))
+      !(await confirmed(`Activate version ${version} of ${path.id}?`, effect, force ? 'Activate anyway' : 'Activate'))
     )
       return;
     const options = { path: { ...path, version }, query: { force }, seconds: 120 };
@@ -74,7 +77,7 @@ export default function registry(page, changed) {
   const sync = () =>
     change.once(() =>
       call('POST /api/v1/dnc/registries/{id}/sync', { path }).then(
-        (it) => `The sync is ${it.status}. ${it.error ?? ''}`,
+        (it) => `Sync status: ${it.status}. ${it.error ?? ''}`,
       ),
     );
 
@@ -84,9 +87,9 @@ export default function registry(page, changed) {
       State: (it) => badge(TONES[it.state] ?? '', it.state),
       Loaded: (it) => time(it.begun_at),
       Numbers: (it) => count(it.numbers),
-      'What changed': ({ report: it }) =>
+      Changes: ({ report: it }) =>
         it && [
-          `${count(it.added)} added, ${count(it.dropped)} removed, ${count(it.failed)} failed${it.forced ? ', forced' : ''}`,
+          `${count(it.added)} added, ${count(it.dropped)} removed, ${count(it.failed)} invalid${it.forced ? ', forced' : ''}`,
           it.objections.map(({ message }) => hint(message)),
         ],
       Action(it) {

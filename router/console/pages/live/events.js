@@ -48,7 +48,7 @@ export default function events(page) {
 
   /** @param {CloudEvent[]} arrived */
   function take(arrived) {
-    [state, failure] = ['Following', ''];
+    [state, failure] = ['Streaming', ''];
     for (const event of arrived) {
       query.cursor = event.cursor ?? query.cursor;
       const isNews = !event.type.startsWith('dnc.stream.') || event.type === 'dnc.stream.gap';
@@ -94,14 +94,14 @@ export default function events(page) {
   return () => [
     form(
       filter,
-      select('Type', 'type', [['', 'all but checks'], ...TYPES]),
-      select('Severity from', 'severity', [['', 'any'], ...SEVERITIES.slice(1)]),
+      select('Type', 'type', [['', 'all except checks'], ...TYPES]),
+      select('Minimum severity', 'severity', [['', 'any'], ...SEVERITIES.slice(1)]),
       field('Registry', 'providers', { hint: 'any' }),
-      field('Number begins with', 'digits', { hint: 'any' }),
+      field('Number starts with', 'digits', { hint: 'any' }),
       submit('Filter'),
       button(paused ? 'Resume' : 'Pause', () => restart(!paused)),
     ),
-    html`<div role="status"><p class="hint">${paused ? 'Paused' : state}. The newest ${KEPT} events are kept.</p>${failure && note('warn', failure)}</div>`,
+    html`<div role="status"><p class="hint">${paused ? 'Paused' : state}. Showing up to ${KEPT} recent events.</p>${failure && note('warn', failure)}</div>`,
     table('Events', kept, {
       Time: (it) => time(it.time),
       Type: (it) => it.type.slice(4),

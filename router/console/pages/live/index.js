@@ -11,12 +11,12 @@ const KEPT = 150;
 
 /** @param {Page} page */
 export default function live(page) {
-  const rates = chart(page, 'Checks a second, by verdict. The values are in the table below.', {
+  const rates = chart(page, 'Checks per second, by verdict. The values are in the table below.', {
     CLEAR: 'info',
     LISTED: 'bad',
     UNKNOWN: 'warn',
   });
-  const times = chart(page, 'The 99th percentile. The values are in the table below.', { p99: 'info' });
+  const times = chart(page, 'p99 latency. The values are in the table below.', { p99: 'info' });
   /** @type {import('./metrics.js').Sample[]} */
   let samples = [];
   /** @type {import('./metrics.js').Reading | undefined} */
@@ -40,21 +40,21 @@ export default function live(page) {
 
   /** @type {Record<string, (sample?: typeof samples[0]) => string>} */
   const figures = {
-    'Checks a second': (it) => count(it?.all),
-    'CLEAR a second': (it) => count(it?.clear),
-    'LISTED a second': (it) => count(it?.listed),
-    'UNKNOWN a second': (it) => count(it?.unknown),
-    'p99, ms': (it) => count(it?.p99),
+    'Checks per second': (it) => count(it?.all),
+    'CLEAR per second': (it) => count(it?.clear),
+    'LISTED per second': (it) => count(it?.listed),
+    'UNKNOWN per second': (it) => count(it?.unknown),
+    'p99 latency (ms)': (it) => count(it?.p99),
   };
   const feed = events(page);
   return () => [
     shown(metrics, ({ sample }) => [
-      hint('Figures are those of the router that serves this page, for all tenants.'),
+      hint('These figures are for the router that serves this page, across all tenants.'),
       tiles(Object.fromEntries(Object.entries(figures).map(([name, figure]) => [name, figure(sample)]))),
-      columns(card('Checks a second', rates.element), card('p99 of a request, ms', times.element)),
+      columns(card('Checks per second', rates.element), card('p99 request latency (ms)', times.element)),
       folded(
-        'The charts as a table',
-        table('Samples', [...samples].reverse(), { 'Time, UTC': (it) => clock(it.at), ...figures }),
+        'Chart data as a table',
+        table('Samples', [...samples].reverse(), { 'Time (UTC)': (it) => clock(it.at), ...figures }),
       ),
     ]),
     card('Events', feed()),

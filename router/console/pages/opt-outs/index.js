@@ -39,7 +39,7 @@ export default function optOuts(page) {
     const json = { ...fields, scope: fields.scope || 'tenant', source: 'console' };
     const added = await call('POST /api/v1/dnc/suppression', { json, idempotent: true }).finally(refresh);
     element.reset();
-    return `${added.phone_number} is listed now. Exemptions that this ended: ${added.exemptions_ended}.`;
+    return `${added.phone_number} is now on your internal DNC list. Exemptions revoked: ${added.exemptions_ended}.`;
   });
 
   const releasing = page.task(async (_, /** @type {Api.Suppression} */ entry, /** @type {Fields} */ fields) => {
@@ -49,18 +49,18 @@ export default function optOuts(page) {
       idempotent: true,
     };
     const { removed } = await call('DELETE /api/v1/dnc/suppression/{phone}', options).finally(refresh);
-    const done = removed ? `The opt-out of ${entry.phone_number} is released.` : 'Nothing was released.';
-    return `${done} Other opt-outs and lists may still stand: check before you call.`;
+    const done = removed ? `Removed the opt-out for ${entry.phone_number}.` : 'Nothing was removed.';
+    return `${done} Other opt-outs and lists may still apply, so check before you call.`;
   });
 
   /** @param {Api.Suppression} entry */
   async function release(entry) {
     const fields = await confirmed(
-      `Release ${entry.phone_number}?`,
-      `This opt-out (${entry.reason}) stops no call any more. The release is recorded.`,
-      'Release',
-      field('Why', 'reason', { required: true }),
-      field('Released by', 'removed_by', { required: true }),
+      `Remove the opt-out for ${entry.phone_number}?`,
+      `This opt-out (${entry.reason}) will no longer block calls. The removal is recorded.`,
+      'Remove',
+      field('Reason for removal', 'reason', { required: true }),
+      field('Removed by', 'removed_by', { required: true }),
     );
     if (fields) releasing.once(entry, fields);
   }
@@ -68,15 +68,15 @@ export default function optOuts(page) {
   const entries = (/** @type {Api.Suppressions} */ { suppressions, cursor }) => [
     table(cursor ? 'Opt-outs on this page' : 'Opt-outs', suppressions, {
       Number: (it) => it.phone_number,
-      Reason: (it) => [it.reason, hint(`${it.origin}, for ${it.scope}`)],
+      Reason: (it) => [it.reason, hint(`requested by ${it.origin}, applies to ${it.scope}`)],
       Added: (it) => [time(it.added_at), hint(`by ${it.added_by}`)],
-      Ends: (it) => it.expires_at?.slice(0, 10) || 'never',
-      Release: (it) =>
+      Expires: (it) => it.expires_at?.slice(0, 10) || 'never',
+      Removal: (it) =>
         it.removal
           ? [time(it.removal.removed_at), hint(`${it.removal.removed_by}: ${it.removal.reason}`)]
-          : button('Release', () => release(it), it.phone_number),
+          : button('Remove', () => release(it), it.phone_number),
     }),
-    suppressions.length ? '' : hint('This says nothing of lists and rules: check before you call.'),
+    suppressions.length ? '' : hint('Other lists and rules may still apply, so check before you call.'),
     cursor ? row(button('Next page', () => found.refresh(cursor))) : '',
   ];
 
@@ -86,8 +86,8 @@ export default function optOuts(page) {
       ['number', 'number'],
       ['prefix', 'first digits'],
       'reason',
-      ['added_by', 'who added it'],
-      ['removed', 'all that are released'],
+      ['added_by', 'added by'],
+      ['removed', 'all removed opt-outs'],
     ]),
     field('Search for', 'text', { hint: 'all' }),
     submit('Search'),
@@ -97,11 +97,11 @@ export default function optOuts(page) {
     field('Phone number', 'phone_number', { type: 'tel', required: true }),
     field('Reason', 'reason', { required: true }),
     field('Added by', 'added_by', { required: true }),
-    select('Who wants it', 'origin', [
-      ['consumer', 'the person called'],
+    select('Requested by', 'origin', [
+      ['consumer', 'the consumer'],
       ['company', 'the company'],
     ]),
-    field('Scope', 'scope', { hint: 'tenant, or brand NAME' }),
+    field('Applies to', 'scope', { hint: 'tenant, or brand NAME' }),
     submit('Add'),
   );
   const files = transfer(page, refresh);

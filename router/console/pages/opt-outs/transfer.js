@@ -3,7 +3,7 @@
 import { call, Failure } from '../../api.js';
 import { readCsv } from '../../csv.js';
 import { download, dropZone } from '../../files.js';
-import { count, day } from '../../format.js';
+import { count, day, some } from '../../format.js';
 import { button, field, form, note, outcome, submit, table } from '../../ui.js';
 
 const MOST_NUMBERS = 5000;
@@ -12,8 +12,8 @@ const MOST_NUMBERS = 5000;
 const report = (done, open, failed) =>
   open
     ? [
-        note('bad', `${done} Not listed: ${count(open)}.`),
-        table('Not listed', failed, { What: (it) => it[0], Why: (it) => it[1] }),
+        note('bad', `${done} ${some(open, 'row')} could not be imported.`),
+        table('Not imported', failed, { Row: (it) => it[0], Error: (it) => it[1] }),
       ]
     : note('info', done);
 
@@ -24,7 +24,7 @@ async function importEntries(body, type) {
     headers: { 'content-type': type },
     seconds: 3600,
   });
-  const done = `Added: ${count(it.added)}. There already: ${count(it.unchanged)}. Ended: ${count(it.ended)}.`;
+  const done = `Added: ${count(it.added)}. Already present: ${count(it.unchanged)}. Skipped as expired: ${count(it.ended)}.`;
   return report(
     done,
     it.refused,
@@ -34,8 +34,11 @@ async function importEntries(body, type) {
 
 /** Lists the numbers of a file: its column `phone_number`, or else whole lines. @param {File} file @param {Fields} fields */
 async function importNumbers(file, fields) {
-  if (!fields.reason || !fields.added_by) throw new Failure('A file of numbers needs a reason, and who imports it.');
-  const tooMany = new Failure(`More than ${count(MOST_NUMBERS)} numbers, or 5 MB, go by dnc suppress bulk-add.`);
+  if (!fields.reason || !fields.added_by)
+    throw new Failure('To import a file of numbers, enter a reason and your name.');
+  const tooMany = new Failure(
+    `The limit is ${count(MOST_NUMBERS)} numbers or 5 MB. For more, use dnc suppress bulk-add.`,
+  );
   if (file.size > 5e6) throw tooMany;
   const rows = readCsv(await file.text());
   const column = rows[0]?.findIndex((name) => name.trim().toLowerCase() === 'phone_number') ?? -1;
@@ -77,11 +80,11 @@ export default function transfer(page, changed) {
     form(
       (fields) => importing.once(fields),
       dropZone(
-        'Drop a file here, or choose it: a number on each line, a column phone_number, or an export.',
+        'Drop or choose a file: one number per line, CSV with a phone_number column, or an export.',
         files,
         take,
       ),
-      field('Reason for all', 'reason'),
+      field('Reason for all numbers', 'reason'),
       field('Imported by', 'added_by'),
       submit('Import'),
       button('Export all as CSV', () => exporting.once()),

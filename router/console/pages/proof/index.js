@@ -10,7 +10,7 @@ import report from './report.js';
 /** @param {Api.AuditRecord} it */
 function details(it) {
   const lists = it.evidence?.map((list) =>
-    list.version ? `${list.registry} version ${list.version} of ${list.list_date}` : (list.registry ?? list.rule),
+    list.version ? `${list.registry} version ${list.version} dated ${list.list_date}` : (list.registry ?? list.rule),
   );
   const reasons = it.reasons?.map(words).join(', ');
   return pairs({
@@ -46,7 +46,7 @@ export default function proof(page) {
 
   const records = (/** @type {NonNullable<typeof history.value>} */ { records, behind, cursor, query }) => [
     behind
-      ? note('warn', 'Some records are not in the archive yet, and are missing here. Search again in a moment.')
+      ? note('warn', 'Some recent records are not archived yet, so they are not shown. Search again in a moment.')
       : '',
     table(
       cursor ? 'Records on this page' : 'Records',
@@ -54,7 +54,7 @@ export default function proof(page) {
       {
         Time: (it) => time(it.at),
         // A verdict here is of the past, so it has no colour.
-        What: (it) => (it.verdict ? `check: was ${it.verdict}` : words(it.event)),
+        Event: (it) => (it.verdict ? `check: was ${it.verdict}` : words(it.event)),
         Details: details,
         Proof: (it) => button('Download', () => proving.run(it.id), `the proof of ${it.id}`),
       },
@@ -69,19 +69,19 @@ export default function proof(page) {
     submit('Search'),
   );
   const verifying = (/** @type {string} */ key) =>
-    folded('How a proof is verified', [
-      html`<p>On any machine: <code>dnc audit verify FILE --public-key KEY-FILE</code>. Keep the log's public key with your own papers:</p>`,
+    folded('How to verify a proof', [
+      html`<p>On any machine, run <code>dnc audit verify FILE --public-key KEY-FILE</code>. Keep a copy of the audit log's public key in your own records:</p>`,
       hint(html`<code>${key}</code>`),
     ]);
   const compliance = report(page);
   return () => [
-    log.value?.open === false ? note('warn', 'No audit log is open: nothing is being recorded.') : '',
+    log.value?.open === false ? note('warn', 'The audit log is not enabled, so nothing is being recorded.') : '',
     log.value?.open && log.value.policy.recording === 'off'
-      ? note('warn', 'Checks of this tenant are not recorded.')
+      ? note('warn', 'Checks are not being recorded for this tenant.')
       : '',
     log.value?.problem ? note('warn', log.value.problem) : '',
     card(
-      'History of a number',
+      'Number history',
       html`<div @input=${() => history.clear()}>${search}</div>`,
       outcome(history, records),
       outcome(proving),

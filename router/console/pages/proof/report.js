@@ -18,8 +18,8 @@ const findings = (audit) => [
   table('Violations', audit.first_violations, {
     Called: (it) => time(it.called_at),
     Number: (it) => it.phone_number,
-    Kind: (it) => words(it.kind),
-    Call: (it) => it.call_id,
+    Type: (it) => words(it.kind),
+    'Call ID': (it) => it.call_id,
   }),
 ];
 
@@ -41,20 +41,22 @@ export default function report(page) {
       hint(`Tenant ${it.tenant}, ${it.period.start_date} to ${it.period.end_date}.`),
       tiles({
         Checks: count(it.total_checks),
-        'Were CLEAR': count(it.clear),
-        'Were LISTED': count(it.violations_found),
-        'Were UNKNOWN': count(it.unknown),
+        'CLEAR results': count(it.clear),
+        'LISTED results': count(it.violations_found),
+        'UNKNOWN results': count(it.unknown),
         'Calls reported': count(audit?.calls),
         Violations: count(audit?.violations),
       }),
-      audit ? findings(audit) : note('warn', `Violations are not known: ${it.audit?.note || 'there is no audit log'}`),
+      audit
+        ? findings(audit)
+        : note('warn', `Violations could not be determined: ${it.audit?.note || 'there is no audit log'}`),
       row(button('Download the full report', () => saving.once(it.period))),
     ];
   }
   const period = form(
     (fields) => made.run(fields),
-    field('First day', 'start_date', { type: 'date', value: day(30), required: true }),
-    field('Last day', 'end_date', { type: 'date', value: day(), required: true }),
+    field('Start date', 'start_date', { type: 'date', value: day(30), required: true }),
+    field('End date', 'end_date', { type: 'date', value: day(), required: true }),
     submit('Show the report'),
   );
   return () => [period, outcome(made, view), outcome(saving)];
