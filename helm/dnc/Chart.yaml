@@ -1,6 +1,6 @@
 apiVersion: v2
 name: dnc
-description: A distributed, exact Do-Not-Call lookup cluster
+description: A self-hosted, replicated Do Not Call (DNC) lookup service
 type: application
 version: 0.2.0
 appVersion: "0.2.0"

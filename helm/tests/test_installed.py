@@ -22,17 +22,17 @@ def test_voters_come_and_go_in_an_order_that_keeps_a_majority():
     def meta(replicas, gate=True, **values):
         return told({"meta": {"replicas": replicas, **values}, "nodes": {"replicas": 14}, "upgradeGate": {"enabled": gate}})
 
-    assert "2 meta voters would be stopped while the others count on them" in meta(1, gate=False)
-    assert "until the new voters take part there are 3: raise it in a later upgrade" in meta(5, maxUnavailable=2)
+    assert "2 meta voters would be stopped while they still count toward the quorum" in meta(1, gate=False)
+    assert "only 3 voters until the new ones are added, so evictions could break the quorum: raise it in a later upgrade" in meta(5, maxUnavailable=2)
     assert not any([meta(1), meta(3, gate=False), meta(5), meta(7, gate=False)])
 
 
 def test_no_more_nodes_leave_than_the_gate_empties():
-    assert "11 nodes are to leave, and one upgrade lets go 8 at most" in told({"nodes": {"replicas": 3}})
+    assert "cannot remove 11 nodes in one upgrade: the limit is 8" in told({"nodes": {"replicas": 3}})
     assert not told({"nodes": {"replicas": 6}})
 
 
 def test_no_node_leaves_without_the_gate():
     gate = {"enabled": False}
-    assert "1 nodes would be stopped with their replicas" in told({"nodes": {"replicas": 13}, "upgradeGate": gate})
+    assert "1 nodes would be stopped while they still store replicas" in told({"nodes": {"replicas": 13}, "upgradeGate": gate})
     assert not told({"nodes": {"replicas": 14}, "upgradeGate": gate})

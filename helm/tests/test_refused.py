@@ -23,6 +23,6 @@ def test_values_that_cannot_work_are_refused(path):
 
 def test_fewer_nodes_than_the_cluster_was_founded_with_are_fine_later():
     values = {"founding": {"initialNodes": 5}, "nodes": {"replicas": 4}}
-    with pytest.raises(helm_python.HelmError, match="never be placed"):
+    with pytest.raises(helm_python.HelmError, match="never be assigned"):
         render(values)
     assert render(values, upgrade=True)

@@ -143,7 +143,7 @@ def test_an_upgrade_keeps_the_ca_and_the_key(first):
 
 
 def test_no_upgrade_makes_a_new_ca_for_a_cluster_that_has_one(first):
-    with pytest.raises(helm_python.HelmError, match="the Secret dnc-ca is gone"):
+    with pytest.raises(helm_python.HelmError, match="the Secret dnc-ca is missing"):
         render({}, upgrade=True, installed=[one for one in first if one["kind"] != "Secret"])
 
 
@@ -172,7 +172,7 @@ def test_settings_of_the_operators_own_go_on():
 
 
 def test_a_release_in_the_clear_is_secured_in_two_steps(of_old):
-    with pytest.raises(helm_python.HelmError, match="runs in the clear, .*: first upgrade with tls.permitClear=true"):
+    with pytest.raises(helm_python.HelmError, match="runs without TLS, .*: first upgrade with tls.permitClear=true"):
         render({"tls": {"mode": "builtin"}}, upgrade=True, installed=of_old)
     both = render({"tls": {"permitClear": True}}, upgrade=True, installed=of_old)
     assert all(settings(both, role)["tls"]["mode"] == "permitted" for role in ROLES)
@@ -204,7 +204,7 @@ def test_keys_are_demanded_step_by_step(of_old):
 
 
 def test_certificates_by_another_ca_are_refused_while_the_release_runs(first):
-    with pytest.raises(helm_python.HelmError, match="are builtin and would be cert-manager, by another CA"):
+    with pytest.raises(helm_python.HelmError, match="from builtin to cert-manager, which uses a different CA"):
         render({"tls": {"mode": "cert-manager"}}, upgrade=True, installed=first)
 
 

@@ -21,14 +21,14 @@
 {{/* Takes (list root role values-of-the-role). */}}
 {{- define "dnc.podMetadata" -}}
 {{- $root := index . 0 -}}{{- $of := index . 2 -}}
-# Not the chart's version: pods are not to be replaced for that alone.
+# No chart version label, so that a new chart version alone does not replace pods.
 labels:
   {{- include "dnc.selector" (list $root (index . 1)) | nindent 2 }}
   {{- with merge (deepCopy $of.podLabels) $root.Values.commonLabels }}
   {{- toYaml . | nindent 2 }}
   {{- end }}
 annotations:
-  # A changed configuration is a changed pod: it is rolled out like any other change.
+  # A configuration change triggers a rolling update.
   dnc/config: {{ include (printf "dnc.%s.config" (index . 1)) $root | sha256sum }}
   {{- with merge (deepCopy $of.podAnnotations) $root.Values.commonAnnotations }}
   {{- toYaml . | nindent 2 }}
@@ -39,7 +39,7 @@ annotations:
 {{- $root := index . 0 -}}{{- $of := index . 2 -}}
 serviceAccountName: {{ include "dnc.serviceAccount" $root }}
 automountServiceAccountToken: false
-# Variables named DNC_... of Kubernetes' making would be taken for settings.
+# Service links would add DNC_* environment variables, which dnc reads as settings.
 enableServiceLinks: false
 terminationGracePeriodSeconds: {{ $of.terminationGracePeriodSeconds }}
 securityContext:

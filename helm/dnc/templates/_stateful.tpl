@@ -10,7 +10,7 @@ metadata:
 spec:
   serviceName: {{ $name }}
   replicas: {{ $of.replicas }}
-  # All at once: a first start waits until all are there. Changes still go pod by pod, each waiting until the one before is ready.
+  # Pods start in parallel, because bootstrap needs all of them. Updates still replace one pod at a time.
   podManagementPolicy: Parallel
   updateStrategy: {type: RollingUpdate}
   {{- if include "dnc.kubeIs" (list $root "1.25") }}
@@ -49,8 +49,8 @@ spec:
         {{- range $port, $number := index . 3 }}
         - {name: {{ $port }}, containerPort: {{ $number }}, protocol: TCP}
         {{- end }}
-        # No preStop: a process that is told to stop gives its leaderships away first, and stays a member. What makes it none
-        # is `dnc cluster decommission` alone.
+        # No preStop: on SIGTERM, a process transfers its leaderships and remains a member.
+        # Only `dnc cluster decommission` removes it.
         {{- include "dnc.probes" . | nindent 8 }}
         resources:
           {{- toYaml $of.resources | nindent 10 }}
@@ -90,7 +90,7 @@ metadata:
 spec:
   maxUnavailable: {{ (index . 2).maxUnavailable }}
   {{- if include "dnc.kubeIs" (list $root "1.27") }}
-  # A pod that is not ready is no majority's; keeping it would only keep a machine from being drained.
+  # An unready pod does not contribute to a quorum, so it must not block a drain.
   unhealthyPodEvictionPolicy: AlwaysAllow
   {{- end }}
   selector:

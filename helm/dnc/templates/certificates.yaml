@@ -45,12 +45,12 @@ metadata:
   {{- include "dnc.metadata" (list $ $role (printf "%s-%s" $name $role)) | nindent 2 }}
 spec:
   secretName: {{ include "dnc.tlsSecret" (list $ $role "cert-manager") }}
-  # Whom it names: all pods of the role.
+  # Valid for all pods of the role.
   uris: ["dnc://{{ $name }}/{{ $role }}/{{ $role }}"]
   dnsNames: {{ toJson $names }}
   ipAddresses: {{ toJson $addresses }}
   usages: [digital signature, server auth, client auth]
-  # Pods take a new one into use without a restart.
+  # Pods load a renewed certificate without a restart.
   duration: {{ default "2160h" $of.duration }}
   renewBefore: {{ default "720h" $of.renewBefore }}
   privateKey: {algorithm: ECDSA, size: 256, rotationPolicy: Always}

@@ -46,7 +46,7 @@ spec:
         - {name: http, containerPort: 7480, protocol: TCP}
         - {name: metrics, containerPort: 7483, protocol: TCP}
         {{- if and (include "dnc.kubeIs" (list . "1.30")) .Values.router.drainSeconds }}
-        # Callers are sent elsewhere before it stops. Until Kubernetes can wait by itself they try another router, as they should.
+        # Lets traffic move to other routers before shutdown. On older Kubernetes versions, clients retry on another router.
         lifecycle: {preStop: {sleep: {seconds: {{ .Values.router.drainSeconds }}}}}
         {{- end }}
         {{- include "dnc.probes" $of | nindent 8 }}

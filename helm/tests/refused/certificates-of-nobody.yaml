@@ -1,2 +1,2 @@
-# refused: tls.secrets.nodes names no Secret
+# refused: tls.secrets.nodes is not set
 tls: {mode: existing, secrets: {meta: voters, router: routers}}

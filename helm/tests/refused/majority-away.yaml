@@ -1,2 +1,2 @@
-# refused: no more than 1 may be away at once
+# refused: set it to at most 1
 meta: {maxUnavailable: 2}

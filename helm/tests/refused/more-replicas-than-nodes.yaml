@@ -1,2 +1,2 @@
-# refused: each replica of a shard needs a node of its own
+# refused: each replica of a shard needs its own node. Raise founding.initialNodes
 founding: {replication: 5}

@@ -1,2 +1,2 @@
-# refused: which is more than maxReplicas
+# refused: must not exceed maxReplicas
 router: {autoscaling: {enabled: true, minReplicas: 5, maxReplicas: 3}}

@@ -1,2 +1,2 @@
-# refused: the shards would never be placed
+# refused: the shards would never be assigned
 nodes: {replicas: 2}

@@ -1,3 +1,3 @@
-# refused: nodes.config.tls is set by the chart itself
+# refused: nodes.config.tls is managed by the chart
 tls: {mode: builtin}
 nodes: {config: {tls: {cert: /tls/cert.pem}}}

@@ -1,3 +1,3 @@
-# refused: router.config.authentication is set by the chart itself
+# refused: router.config.authentication is managed by the chart
 authentication: {mode: required}
 router: {config: {authentication: "off"}}

@@ -1,2 +1,2 @@
-# refused: meta.config.id is set by the chart itself
+# refused: meta.config.id is managed by the chart
 meta: {config: {id: 1}}

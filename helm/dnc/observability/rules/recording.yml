@@ -1,5 +1,5 @@
-# What dashboards and alerts share. Sums are by namespace, so that several clusters in one Prometheus are told apart; without
-# namespaces they are over everything.
+# Recording rules for the dashboards and alerts. Sums are by namespace, to separate clusters that share a Prometheus.
+# Without a namespace label, they cover all series.
 groups:
   - name: dnc-recording
     rules:
@@ -9,19 +9,19 @@ groups:
         expr: histogram_quantile(0.50, sum by (namespace, le) (rate(dnc_check_duration_seconds_bucket[5m])))
       - record: dnc:check_duration_seconds:p99
         expr: histogram_quantile(0.99, sum by (namespace, le) (rate(dnc_check_duration_seconds_bucket[5m])))
-      # Of numbers that were checked: what was no number is the caller's.
+      # A share of valid numbers only, because invalid input is a client error.
       - record: dnc:unknown:ratio5m
         expr: |
           sum by (namespace, verdict) (rate(dnc_checks_total{verdict=~"unknown_.*"}[5m]))
             / on (namespace) group_left
           sum by (namespace) (rate(dnc_checks_total{verdict!="invalid"}[5m]))
-      # Of the numbers that have no entry, those that the filter let through. It is made for 0.01%.
+      # The false positive rate of the Bloom filter. The target is 0.01%.
       - record: dnc:filter_errors:ratio
         expr: |
           sum by (namespace, node) (dnc_node_filter_false_hits)
             /
           sum by (namespace, node) (dnc_node_filter_false_hits + dnc_node_filter_misses)
-      # Of the replicas that run, those that hold in memory what checks are judged by.
+      # The share of running replicas that have loaded the data for checks into memory.
       - record: dnc:resident:ratio
         expr: sum by (namespace) (dnc_node_replicas_resident) / sum by (namespace) (dnc_node_replicas)
       - record: dnc:replicas:missing

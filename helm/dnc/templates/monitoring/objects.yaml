@@ -9,7 +9,7 @@ spec:
     matchLabels:
       app.kubernetes.io/instance: {{ .Release.Name }}
     matchExpressions:
-    # The headless Services: each process once.
+    # Selects the headless Services, so that each process is scraped once.
     - {key: app.kubernetes.io/component, operator: In, values: [meta, node, router]}
   endpoints:
   {{- /* Where each serves metrics in the clear and without a key. A router's port `http` is its callers'. */}}
@@ -20,7 +20,7 @@ spec:
     - sourceLabels: [__meta_kubernetes_service_label_app_kubernetes_io_component]
       regex: {{ $roles }}
       action: keep
-    # The jobs' names that rules and dashboards know.
+    # The job names that the rules and dashboards expect.
     - sourceLabels: [__meta_kubernetes_service_label_app_kubernetes_io_component]
       targetLabel: job
       replacement: dnc-$1
