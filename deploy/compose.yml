@@ -1,8 +1,8 @@
-# A cluster on one machine: three voters, three nodes, two routers, and Prometheus with the rules. `make compose-up` starts it.
+# A cluster on one machine: three voters, three nodes, two routers, and Prometheus with the alert rules. Start it with `make compose-up`.
 #
-# gRPC at ports 7400 and 7401, REST at 7480 and 7481, Prometheus at 9090; with `--profile grafana` the dashboards at 3000. All on
-# loopback. Processes and callers speak TLS, and callers need an API key: both by the files in deploy/secrets, which
-# deploy/image/secrets.sh makes.
+# Ports, all on loopback: gRPC 7400 and 7401, REST 7480 and 7481, Prometheus 9090, and Grafana 3000 (with `--profile grafana`).
+# Processes and clients use TLS, and clients need an API key. deploy/image/secrets.sh creates the CA, the join tokens and the
+# admin key in deploy/secrets.
 
 x-dnc: &dnc
   image: ${IMAGE:-dnc}
@@ -11,7 +11,7 @@ x-dnc: &dnc
   user: "65532:65532"
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
-  # Longer than a process needs to stop in order.
+  # Longer than a process needs to shut down gracefully.
   stop_grace_period: 30s
 
 x-healthcheck: &often
@@ -23,7 +23,7 @@ x-healthcheck: &often
 x-meta: &meta
   <<: *dnc
   command: [meta]
-  # A voter finds by its host name which one it is. It has the CA: nodes and routers get their certificates from voters.
+  # A voter finds its ID from its host name. Voters have the CA key, and issue certificates to nodes and routers.
   environment:
     DNC_DATA_DIR: /var/lib/dnc
     DNC_LISTEN: 0.0.0.0:7410
@@ -61,14 +61,14 @@ x-router: &router
   environment:
     DNC_GRPC_LISTEN: 0.0.0.0:7400
     DNC_HTTP_LISTEN: 0.0.0.0:7480
-    # For Prometheus and the health check, which show no key.
+    # For Prometheus and the health check, which send no API key.
     DNC_METRICS_LISTEN: 0.0.0.0:7483
     DNC_META: meta-1:7410,meta-2:7410,meta-3:7410
     DNC_NODES: node-1:7420,node-2:7420,node-3:7420
     DNC_SPOOL_DIR: /var/spool/dnc
     DNC_TLS__CA: /run/secrets/ca.pem
     DNC_TLS__JOIN_TOKEN: /run/secrets/router-token
-    # What callers type.
+    # The host names and addresses that clients connect to.
     DNC_TLS__HOSTS: localhost,127.0.0.1,router-1,router-2
     DNC_AUTHENTICATION: required
     DNC_ADMIN_KEY_FILE: /run/secrets/admin.key

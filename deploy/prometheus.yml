@@ -1,5 +1,5 @@
-# Scrapes every process of a cluster. Each serves /metrics over HTTP in the clear, on a port of its own. Rules and dashboards know the
-# jobs by these names.
+# Scrapes every process of a cluster. Each serves /metrics over plaintext HTTP on a dedicated port.
+# The rules and dashboards depend on these job names.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s

@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
-"""Verifies a proof of the audit log with nothing but Python: a second implementation of docs/audit/format.md.
+"""Verifies an audit log proof with only the Python standard library. This is a second implementation of docs/audit/format.md.
 
     deploy/verify_proof.py PROOF PUBLIC_KEY
 
-Prints the record. Exit code 0: the proof holds. 1: it does not.
+PROOF is the proof file. PUBLIC_KEY is the text of the public key from `dnc audit status`, not a file name.
+If the proof is valid, prints the record and exits with 0. Otherwise, exits with 1.
 """
 
 import json
@@ -22,7 +23,7 @@ Point = tuple[int, int]
 
 def require(holds: bool, what: str) -> None:
     if not holds:
-        sys.exit(f"the proof does NOT hold: {what}")
+        sys.exit(f"the proof is NOT valid: {what}")
 
 
 def add(a: Point, b: Point) -> Point:
@@ -57,7 +58,7 @@ def is_signed(key: bytes, message: bytes, signature: bytes) -> bool:
 
 def root(leaf: bytes, index: int, size: int, path: list[str]) -> bytes:
     """The root that an inclusion path leads to, RFC 6962."""
-    require(0 <= index < size and (size == 1) == (not path), "a path does not fit its tree")
+    require(0 <= index < size and (size == 1) == (not path), "an inclusion path does not match its tree")
     if size == 1:
         return sha256(b"\0" + leaf).digest()
     left, other = 1 << ((size - 1).bit_length() - 1), b64decode(path[-1])
@@ -68,7 +69,7 @@ def root(leaf: bytes, index: int, size: int, path: list[str]) -> bytes:
 
 def main(file: str, public_key: str) -> None:
     proof = json.loads(Path(file).read_text(encoding="utf-8-sig"))
-    require(proof["format"] == "dnc-proof/1", "it is of another format")
+    require(proof["format"] == "dnc-proof/1", "its format is not dnc-proof/1")
     name, _, key = public_key.strip().split("+", 2)
     body, lines = proof["checkpoint"].split("\n\n", 1)
     origin, size, log_root = body.split("\n")[:3]

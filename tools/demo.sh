@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# The demo: a cluster in one process, the sample lists loaded, some numbers checked, each answer held against the expected one.
+# The demo: starts a cluster in one process, loads the sample lists, checks some numbers and verifies each result.
 #
-#   DEMO_DIR  data folder (./data); may be one that an earlier demo left
-#   CI=true   a fresh folder and free ports, and an exit after the transcript: non-zero if an answer was not the expected one
-#   DNC       the binary (found in the target folder)
+#   DEMO_DIR  the data directory (default: ./data); can be reused from an earlier demo
+#   CI=true   use a temporary directory and free ports, and exit at the end: non-zero if a result was unexpected
+#   DNC       the binary (default: release/dnc in the target directory)
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -82,7 +82,7 @@ expect() {
     shift
     if [ "$code" != "$want_code" ]; then
         failures=$((failures + 1))
-        printf '!! expected exit code %s, this was %s\n' "$want_code" "$code"
+        printf '!! expected exit code %s, got %s\n' "$want_code" "$code"
     fi
     for want in "$@"; do
         if ! grep -qF -- "$want" <<<"$answer"; then
@@ -119,14 +119,14 @@ done
 grpc="$(sed -n 's/^ *gRPC *\(http[^ ]*\).*/\1/p' "$work/out")"
 http="$(sed -n 's|^ *HTTP *http://\([^ ]*\).*|\1|p' "$work/out")"
 export DNC_ROUTER="$grpc"
-echo "a cluster of three meta voters, three nodes and a router runs in one process: gRPC at $grpc, HTTP at http://$http"
+echo "started a cluster of 3 meta voters, 3 nodes and a router in one process: gRPC at $grpc, HTTP at http://$http"
 
 # What an interrupted demo may have left.
-"$DNC" suppress remove +12015550123 --reason "the demo begins" >/dev/null 2>&1 || true
+"$DNC" suppress remove +12015550123 --reason "demo setup" >/dev/null 2>&1 || true
 
 # --- the transcript -------------------------------------------------------------------------------
 
-title "Load lists: the FTC's flat text, the same in a zip, Canada's XML, plain CSV"
+title "Load lists: an FTC text file, the same list zipped, Canada's XML and plain CSV"
 federal="$work/$(date -u +%Y-%-m-%-d)_201_1B4E28BA-2FA1-4D3B-A3F5-EF19B5A7633B.txt"
 cp $samples/2026-11-9_201_*.txt "$federal"
 run "$DNC" import "$federal"
@@ -154,44 +154,44 @@ title "A number on Canada's list"
 run "$DNC" check 416-555-0123
 expect 1 "LISTED" "federal_dnc_registry" "dncl"
 
-title "A number that no list holds, in an area that the lists cover"
+title "An unlisted number in an area code that the lists cover"
 run "$DNC" check "(201) 555-0123"
 expect 0 "+12015550123" "CLEAR"
 rest /api/v1/dnc/check/2015550123
 expect 0 '"verdict":"CLEAR"' '"may_call":true' '"on_dnc_list":false'
 
-title "A number in an area that no list covers: not known, so not to be called"
+title "A number in an area code that no list covers: UNKNOWN, so do not call"
 run "$DNC" check 212-555-0100
 expect 1 "UNKNOWN" "not_covered"
 rest /api/v1/dnc/check/2125550100
 expect 0 '"verdict":"UNKNOWN"' '"not_covered"' '"may_call":false'
 
-title "What is no number"
+title "An invalid phone number"
 run "$DNC" check 555-0100
 expect 2 "not a phone number"
 rest /api/v1/dnc/check/5550100
 expect 0 "not a phone number"
 
-title "Several at once, for a script"
+title "Several numbers, with JSON output for scripts"
 run "$DNC" check 2015550100 2015550123 nonsense -o json
 expect 2 '"verdict":"LISTED"' '"verdict":"CLEAR"' '"error":"not a phone number'
 
-title "Somebody asks not to be called: the next check knows"
+title "A consumer asks not to be called: the opt-out applies immediately"
 run "$DNC" suppress add 201-555-0123 --reason "asked by phone" --added-by demo
 expect 0 "+12015550123 is listed in internal"
 run "$DNC" check 201-555-0123
 expect 1 "LISTED" "consumer_opt_out"
 rest /api/v1/dnc/check/2015550123
 expect 0 '"verdict":"LISTED"' '"consumer_opt_out"'
-run "$DNC" suppress remove 201-555-0123 --reason "the demo ends" --removed-by demo
+run "$DNC" suppress remove 201-555-0123 --reason "demo cleanup" --removed-by demo
 expect 0 "1 entry"
 run "$DNC" check 201-555-0123
 expect 0 "CLEAR"
 
 if [ "$failures" -eq 0 ]; then
-    title "All answers were the expected ones."
+    title "All results were as expected."
 else
-    title "$failures expectations were not met."
+    title "Unexpected results: $failures. See the lines that start with !! above."
 fi
 
 if [ "${CI:-}" = true ]; then
@@ -203,7 +203,7 @@ if [ "${CI:-}" = true ]; then
 fi
 
 echo
-echo "The cluster stays up until Ctrl-C."
+echo "The cluster keeps running until you press Ctrl-C."
 cat "$work/out"
-echo "(dnc is $DNC)"
+echo "(the dnc binary is $DNC)"
 wait "$cluster" || true

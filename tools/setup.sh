@@ -1,17 +1,17 @@
 #!/usr/bin/env bash
-# Installs what a build needs and this machine lacks. With everything there it does nothing.
+# Installs missing build dependencies. Does nothing if all are present.
 #
 #   tools/setup.sh          for a build
 #   tools/setup.sh python   for the tests that are written in Python
-#   tools/setup.sh --tests  also what only tests need: an SFTP server
-#   tools/setup.sh --rules  also what tests of rules and dashboards need: Prometheus
+#   tools/setup.sh --tests  also an SFTP server, for the tests
+#   tools/setup.sh --rules  also Prometheus, for the tests of rules and dashboards
 #   tools/setup.sh --bench  also wrk and the servers a cluster is compared with: Redis, PostgreSQL, nginx, and Valkey (in the target directory)
-#   tools/setup.sh --chaos  also what only the chaos suite needs: ip and nft
-#   tools/setup.sh --count  also what counts instructions: valgrind
-#   tools/setup.sh --flame  also what draws where time goes: perf, and inferno from the crates
-#   tools/setup.sh --deb    also what makes the Debian package: dpkg's tools, and cargo-deb from the crates, into the target folder
-#   tools/setup.sh --test-deb  also what tries the package: mmdebstrap, systemd-nspawn, curl
-#   tools/setup.sh --console   also what tests of the console need: Chromium. Node.js 20 is newer than Debian 12's
+#   tools/setup.sh --chaos  also ip and nft, for the chaos suite
+#   tools/setup.sh --count  also valgrind, to count instructions
+#   tools/setup.sh --flame  also perf and inferno (from crates.io), for flame graphs
+#   tools/setup.sh --deb    also the dpkg tools and cargo-deb (from crates.io, into the target directory), to build the Debian package
+#   tools/setup.sh --test-deb  also mmdebstrap, systemd-nspawn and curl, to test the package
+#   tools/setup.sh --console   also Chromium, for the console tests. Install Node.js 20 yourself: Debian 12's is too old
 set -euo pipefail
 
 # Whether a file of one of these names exists.
@@ -102,7 +102,7 @@ target="$(realpath -m "${CARGO_TARGET_DIR:-$(dirname "$0")/../target}")"
 # Debian 12 has no Valkey 9.
 if [ "${1:-}" = --bench ] && [ ! -x "$target/valkey/bin/valkey-server" ]; then
     if ! command -v micromamba >/dev/null; then
-        echo "micromamba is missing, and Valkey 9 is installed with it: see https://mamba.readthedocs.io, then run this again" >&2
+        echo "micromamba is missing, and is needed to install Valkey 9: install it from https://mamba.readthedocs.io, then run this again" >&2
         exit 1
     fi
     echo "installing: Valkey 9, into $target/valkey"
@@ -113,7 +113,7 @@ fi
 cargo_deb() {
     local version=3.8.0 root="$target/cargo-deb"
     if [ "$("$root/bin/cargo-deb" --version 2>/dev/null)" != "cargo-deb $version" ]; then
-        echo "building cargo-deb $version, once"
+        echo "building cargo-deb $version (first time only)"
         cargo install --quiet --locked --force --debug --config profile.dev.debug=false --config profile.dev.incremental=false \
             --no-default-features --root "$root" --version "$version" cargo-deb
     fi
@@ -133,7 +133,7 @@ if [ "$(id -u)" -ne 0 ]; then
     sudo=(sudo)
 fi
 if ! command -v apt-get >/dev/null; then
-    echo "missing: ${missing[*]} (names of Debian's packages). Install what your system calls them, then run this again" >&2
+    echo "missing: ${missing[*]} (Debian package names). Install your system's equivalents, then run this again" >&2
     exit 1
 fi
 echo "installing: ${missing[*]}"

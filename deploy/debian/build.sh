@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Makes the Debian package from a binary that was built on this machine, and prints its path. What the package holds, and where, is in
-# cli/Cargo.toml; this prepares the files that are derived from others.
+# Builds the Debian package from a locally built binary, and prints its path. cli/Cargo.toml lists the package's contents.
+# This script prepares the generated files.
 #
-#   DNC     the binary (default: that of `make dist`)
-#   OUT     the folder for the package (debian in the target folder)
+#   DNC     the binary (default: the output of `make dist`)
+#   OUT     the output directory (default: debian in the target directory)
 #   FAST=1  gzip instead of xz: a larger package in a fraction of the time
 set -euo pipefail
 umask 022
@@ -18,7 +18,7 @@ tools/setup.sh --deb >&2
 
 version="$(sed -n '/^\[workspace.package\]/,/^$/s/^version = "\(.*\)"$/\1/p' Cargo.toml)"
 if [ "$("$DNC" --version | awk 'NR == 1 { print $2 }')" != "$version" ]; then
-    echo "$DNC is not of release $version, as these sources are: build it anew" >&2
+    echo "$DNC does not match the source version, $version: rebuild it with \`make dist\`" >&2
     exit 1
 fi
 # The same binary and commit give the same package.
@@ -47,7 +47,7 @@ settings() {
     shift
     while [ $# -gt 0 ]; do
         if [ "$(grep -c "$1" "$file")" != 1 ]; then
-            echo "deploy/${file##*/} has not exactly one line like $1" >&2
+            echo "deploy/${file##*/} must have exactly one line that matches $1" >&2
             exit 1
         fi
         sed -i "s|$1.*|$2|" "$file"
@@ -64,7 +64,7 @@ gzip -9n <CHANGELOG.md >"$stage/doc/changelog.gz"
 gzip -9n >"$stage/doc/changelog.Debian.gz" <<END
 dnc ($version-1) unstable; urgency=medium
 
-  * Release $version. What is new in it is in changelog.gz.
+  * Release $version. See changelog.gz for the changes.
 
  -- $(sed -n 's/^maintainer = "\(.*\)"$/\1/p' cli/Cargo.toml)  $(date -u -R -d "@$SOURCE_DATE_EPOCH")
 END
@@ -79,7 +79,7 @@ third_party() {
         printf '\n======== %s %s: %s\n' "$name" "$release" "$licence"
         while read -r sum file; do
             if [ -n "${first[$sum]:-}" ]; then
-                printf '\n---- %s: as %s\n' "${file##*/"$name-${release#v}"/}" "${first[$sum]}"
+                printf '\n---- %s: same as %s\n' "${file##*/"$name-${release#v}"/}" "${first[$sum]}"
             else
                 first[$sum]="${file##*/registry/src/}"
                 first[$sum]="${first[$sum]#*/}"
@@ -90,7 +90,7 @@ third_party() {
     done <<<"$crates"
     # The console's libraries are in the binary too.
     for file in router/console/vendor/licen[sc]e*; do
-        if [ -f "$file" ]; then printf '\n======== libraries of the console\n\n%s\n' "$(<"$file")"; fi
+        if [ -f "$file" ]; then printf '\n======== web console libraries\n\n%s\n' "$(<"$file")"; fi
     done
 }
 third_party | gzip -9n >"$stage/doc/third-party.txt.gz"

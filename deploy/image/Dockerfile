@@ -1,23 +1,23 @@
-# The image of all roles: the binary, the libraries that it needs, and nothing else. No shell, not root, and nothing is written
-# but on volumes.
+# One image for all roles, with only the binary and its libraries. It has no shell, runs as a non-root user, and writes
+# only to volumes.
 #
 #   docker build -f deploy/image/Dockerfile .      builds the binary in the image's own build stage (minutes)
-#   make image                                      takes the binary that `make dist` made here
+#   make image                                      uses the local binary from `make dist`
 #
-# BASE must hold a C and C++ runtime as new as the build's (Debian 12 or later); for HTTPS sources of lists, certificates too.
+# BASE needs a C and C++ runtime at least as new as the build's (Debian 12 or later), and CA certificates for HTTPS list sources.
 ARG BASE=gcr.io/distroless/cc-debian12:nonroot
 ARG BUILDER=rust:1.95-bookworm
 
 FROM ${BASE} AS runtime
-# A named volume takes its owner from the folder that it is laid over. Nothing runs here to make one, so they are copied.
+# A named volume inherits the owner of its mount point. The image has no shell for mkdir, so the directories are copied.
 COPY --chown=65532:65532 deploy/image/folder /var/lib/dnc
 COPY --chown=65532:65532 deploy/image/folder /var/spool/dnc
 USER 65532:65532
-# Where a router answers in the clear. One with TLS, voters and nodes are asked at the port of their metrics (deploy/compose.yml).
+# This checks a router without TLS. For voters, nodes and routers with TLS, check the metrics port instead (see deploy/compose.yml).
 HEALTHCHECK --interval=5s --timeout=5s --start-period=30s --retries=3 CMD ["/usr/local/bin/dnc", "health"]
 ENTRYPOINT ["/usr/local/bin/dnc"]
 
-# Before the build stage: a builder that goes through the stages in order need not have that one's image.
+# This comes before the build stage, so that a builder that runs stages in order does not need the BUILDER image.
 FROM runtime AS prebuilt
 COPY dnc /usr/local/bin/dnc
 

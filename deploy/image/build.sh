@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Makes the image from a binary that was built on this machine: in seconds, where the build stage takes many minutes.
+# Builds the image from a locally built binary. This takes seconds, while the Dockerfile's build stage takes many minutes.
 #
-#   DNC    the binary (default: that of `make dist`)
-#   IMAGE  the image's name (dnc)
-#   BASE   the image that it is laid on (the Dockerfile's)
+#   DNC    the binary (default: the output of `make dist`)
+#   IMAGE  the image name (default: dnc)
+#   BASE   the base image (default: as in the Dockerfile)
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 

@@ -1,13 +1,13 @@
-# The same image as that of deploy/image/Dockerfile, from the Debian package alone. This file is in the package, and the package's
-# files are the context:
+# Builds the same image as deploy/image/Dockerfile from the Debian package alone. This file is in the package, and the package's
+# files are the build context:
 #
 #   dpkg-deb --fsys-tarfile dnc_*.deb | docker build --file usr/share/dnc/image/Dockerfile --tag dnc -
 #
-# BASE must hold a C and C++ runtime as new as the package asks for; for HTTPS sources of lists, certificates too.
+# BASE needs a C and C++ runtime at least as new as the package requires, and CA certificates for HTTPS list sources.
 ARG BASE=gcr.io/distroless/cc-debian12:nonroot
 
 FROM ${BASE}
-# A named volume takes its owner from the folder that it is laid over. Nothing runs here to make one, so they are copied.
+# A named volume inherits the owner of its mount point. The image has no shell for mkdir, so the directories are copied.
 COPY --chown=65532:65532 usr/share/dnc/image/folder /var/lib/dnc
 COPY --chown=65532:65532 usr/share/dnc/image/folder /var/spool/dnc
 COPY usr/share/doc/dnc/copyright usr/share/doc/dnc/third-party.txt.gz /usr/share/doc/dnc/

@@ -1,16 +1,16 @@
 #!/usr/bin/env bash
-# Makes what the Compose cluster is secured with, once: a CA and join tokens, by which its processes get their certificates, and the first
-# admin's API key. What is there is left as it is.
+# Creates the secrets for the Compose cluster: a CA, the join tokens that processes use to get certificates, and the admin API key.
+# Does nothing if the directory already exists.
 #
-#   DNC      the binary (found in the target folder)
-#   SECRETS  the whole path of the folder that they are made in (deploy/secrets); callers need ca.pem and admin.key of it
+#   DNC      the binary (default: the output of `make dist`)
+#   SECRETS  the absolute path of the output directory (default: deploy/secrets). Clients need its ca.pem and admin.key
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
 folder="${SECRETS:-deploy/secrets}"
 case "$folder" in
     /* | deploy/secrets) ;;
-    *) echo "SECRETS must be a whole path: Compose reads it from another folder" >&2 && exit 1 ;;
+    *) echo "SECRETS is $folder, but must be an absolute path, because Compose resolves it from another directory" >&2 && exit 1 ;;
 esac
 if [ -d "$folder" ]; then exit 0; fi
 DNC="${DNC:-${CARGO_TARGET_DIR:-target}/dist/dnc}"
