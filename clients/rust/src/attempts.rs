@@ -145,7 +145,7 @@ impl Attempts {
     pub async fn first_alive(&self, limit: Duration) -> Result<Channel, Status> {
         let count = self.routers.len();
         let first = self.current.load(Ordering::Relaxed);
-        let mut last = Status::unavailable("no router can be reached");
+        let mut last = Status::unavailable("no router is reachable");
         for attempt in 0..count {
             let at = (first + attempt) % count;
             let channel = self.routers[at].clone();
@@ -155,7 +155,7 @@ impl Attempts {
                     return Ok(channel);
                 }
                 Ok(Err(status)) => last = status,
-                Err(_) => last = Status::unavailable("the router did not answer in time"),
+                Err(_) => last = Status::unavailable("the router did not respond in time"),
             }
         }
         Err(last)
@@ -169,7 +169,7 @@ where
 {
     let deadline = Instant::now() + policy.total;
     let mut best: Option<Tried<T>> = None;
-    let mut failed = Failed { status: Status::deadline_exceeded("no router answered in time"), maybe_done: false };
+    let mut failed = Failed { status: Status::deadline_exceeded("no router responded in time"), maybe_done: false };
     let mut backoff = RetryPolicy::exact(policy.pause, MAX_PAUSE).backoff();
     // The longest that a router asked for in this turn.
     let mut asked = Duration::ZERO;
@@ -197,7 +197,7 @@ where
             }
             Err(_) => {
                 failed.maybe_done = true;
-                failed.status = Status::deadline_exceeded("the router did not answer in time");
+                failed.status = Status::deadline_exceeded("the router did not respond in time");
             }
         }
         if (number + 1) % around == 0 {
@@ -225,7 +225,7 @@ async fn standing_still(router: &Channel) -> Status {
     loop {
         sleep(SILENCE).await;
         if is_silent().await && is_silent().await {
-            return Status::deadline_exceeded("the router does not answer any more");
+            return Status::deadline_exceeded("the router stopped responding");
         }
     }
 }

@@ -45,7 +45,7 @@ impl Client {
     async fn try_open(&self, request: &v1::SubscribeRequest) -> Result<Streaming<v1::Event>, Status> {
         let mut router = EventServiceClient::new(self.routers.first_alive(CONNECT).await?);
         let opened = timeout(retry::STANDARD.attempt, router.subscribe(self.named(request.clone()))).await;
-        Ok(opened.map_err(|_| Status::unavailable("the router did not answer in time"))??.into_inner())
+        Ok(opened.map_err(|_| Status::unavailable("the router did not respond in time"))??.into_inner())
     }
 
     /// Deletes a webhook. The call is not retried.

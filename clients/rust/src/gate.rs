@@ -20,10 +20,10 @@ pub struct Gate<F> {
 #[derive(Debug, thiserror::Error)]
 pub enum Stopped {
     /// The gate says no, by this check.
-    #[error("the call must not be made: its number is {}", .0.verdict().as_str_name().trim_start_matches("VERDICT_"))]
+    #[error("call blocked: the number is {}", .0.verdict().as_str_name().trim_start_matches("VERDICT_"))]
     Refused(Box<v1::CheckResponse>),
     /// No router has said yes.
-    #[error("the call must not be made: its number could not be checked")]
+    #[error("call blocked: the number could not be checked")]
     Unchecked(#[source] Error),
 }
 

@@ -43,7 +43,7 @@ impl Known {
         if self.open > 0 {
             for result in answer.results.iter_mut().filter(|result| result.outcome() == WriteOutcome::NotDone) {
                 result.set_outcome(WriteOutcome::Unknown);
-                result.error = format!("an earlier attempt may have done it; the last one: {}", result.error);
+                result.error = format!("an earlier attempt may have succeeded; last attempt: {}", result.error);
             }
         }
         Some(answer)

@@ -86,25 +86,28 @@ pub struct Client {
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// No router is named.
-    #[error("no router is named")]
+    #[error("no router address is configured")]
     NoRouter,
     /// Not the address of a router.
-    #[error("{0} is not the address of a router, such as http://127.0.0.1:7400")]
+    #[error("invalid router address {0}: expected a URL such as http://127.0.0.1:7400")]
     BadAddress(String),
     /// Nothing says which CA a router's certificate must be signed by.
-    #[error("{0} needs a file with the CA that the router's certificate is signed by")]
+    #[error("{0} requires a CA file to verify the router's certificate")]
     NoCa(String),
     /// Not the name of a tenant.
-    #[error("a tenant's name is made of small letters, digits, '-', '_' and '.'")]
+    #[error("a tenant name may contain only lowercase letters, digits, '-', '_' and '.'")]
     BadTenant,
     /// Not an API key.
-    #[error("an API key is made of letters, digits and '_'")]
+    #[error("an API key may contain only letters, digits and '_'")]
     BadKey,
     /// A router refused the request, or none answered it in time.
     #[error("{}", describe(.0))]
     Status(Box<Status>),
     /// It is not known whether a write was done.
-    #[error("not confirmed: it may have been done; repeating it with request_id {request_id} is safe: {}", last_attempt(.status))]
+    #[error(
+        "not confirmed: the request may have been applied; it is safe to retry with request_id {request_id}: {}",
+        last_attempt(.status)
+    )]
     Unknown {
         /// Names the request.
         request_id: String,
@@ -112,7 +115,7 @@ pub enum Error {
         status: Box<Status>,
     },
     /// A file cannot be read.
-    #[error("read {file}")]
+    #[error("cannot read {file}")]
     File {
         /// The file.
         file: String,
@@ -121,7 +124,7 @@ pub enum Error {
         source: std::io::Error,
     },
     /// What was begun ended without a result.
-    #[error("it ended without a result")]
+    #[error("the operation ended without a result")]
     NoResult,
 }
 
@@ -378,7 +381,7 @@ mod tests {
     fn what_may_have_been_done_is_not_said_to_have_changed_nothing() {
         let status = Status::unavailable("no leader of shard 3 was found in time; nothing was changed, try again");
         let said = unconfirmed(Failed { status, maybe_done: true }, "7".into()).to_string();
-        assert!(said.contains("may have been done") && said.ends_with("was found in time"), "{said}");
+        assert!(said.contains("may have been applied") && said.ends_with("was found in time"), "{said}");
     }
 
     #[tokio::test]

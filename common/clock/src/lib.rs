@@ -147,11 +147,11 @@ impl Clock {
         for (process, off) in nodes.chain([("this router".to_owned(), compared.router)]) {
             match (off.is_off(), told.contains_key(&process)) {
                 (true, false) => {
-                    warn!(process, "a clock is {off}; what has to be judged goes by the cluster's clock");
+                    warn!(process, "clock skew detected: {off}; using the cluster's time instead");
                     told.insert(process, off);
                 }
                 (false, true) => {
-                    info!(process, "a clock is right again");
+                    info!(process, "clock skew resolved");
                     told.remove(&process);
                 }
                 _ => {}

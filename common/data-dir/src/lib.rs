@@ -20,7 +20,7 @@ pub const PROTECTED: &str = "dnc.protected";
 /// This release.
 const RELEASE: &str = env!("CARGO_PKG_VERSION");
 /// What to do about most of them.
-const OWN: &str = "start it with its own data folder, or with an empty one if it has none yet";
+const OWN: &str = "start it with its own data directory, or with an empty one if it has none yet";
 /// Key of a node's identity in the store's local keyspace.
 pub const NODE_IDENTITY: &[u8] = b"node/identity";
 /// A node's card: there also where its store cannot be read, or is gone.
@@ -69,7 +69,7 @@ pub struct Found {
 #[derive(Debug, thiserror::Error)]
 pub enum NotOurs {
     /// Somebody else's.
-    #[error("the data folder {} belongs to {theirs}, and this is {ours}: {OWN}", .folder.display())]
+    #[error("data directory {} belongs to {theirs}, but this process is {ours}: {OWN}", .folder.display())]
     Other {
         /// The folder.
         folder: PathBuf,
@@ -79,7 +79,7 @@ pub enum NotOurs {
         ours: Owner,
     },
     /// Nobody's, and what is in it must not be mixed with anything.
-    #[error("the folder {} holds backups, and this is {ours}: {OWN}", .folder.display())]
+    #[error("directory {} contains backups, but this process is {ours}: {OWN}", .folder.display())]
     Backups {
         /// The folder.
         folder: PathBuf,
@@ -88,7 +88,8 @@ pub enum NotOurs {
     },
     /// Written by a release that knows more than this one.
     #[error(
-        "the data folder {} was written by dnc {release}, which is newer than this one, {RELEASE}, can read: start dnc {release} with it",
+        "data directory {} was written by dnc {release} in a format that this release, {RELEASE}, cannot read: \
+         start it with dnc {release}",
         .folder.display()
     )]
     Newer {
@@ -99,7 +100,8 @@ pub enum NotOurs {
     },
     /// Of another cluster than most of the voters.
     #[error(
-        "the data folder {} belongs to cluster {cluster}, and the meta voters to cluster {theirs}: give it the addresses of its own cluster's voters, or start {ours} with an empty folder",
+        "data directory {} belongs to cluster {cluster}, but the meta voters belong to cluster {theirs}: \
+         configure the addresses of its own cluster's voters, or start {ours} with an empty directory",
         .folder.display()
     )]
     OtherCluster {
@@ -114,7 +116,8 @@ pub enum NotOurs {
     },
     /// Of a node that runs.
     #[error(
-        "the data folder {} belongs to node {node}, which runs at {address}, and this is another process: {OWN}",
+        "data directory {} belongs to node {node}, which is already running at {address}, so this process cannot \
+         use it: {OWN}",
         .folder.display()
     )]
     Runs {
@@ -173,7 +176,7 @@ impl fmt::Display for Owner {
             Self::Voter(id) => write!(f, "meta voter {id}"),
             Self::Node(Some(id)) => write!(f, "node {id}"),
             Self::Node(None) => f.write_str("a node"),
-            Self::Dev => f.write_str("a cluster of `dnc dev`"),
+            Self::Dev => f.write_str("a `dnc dev` cluster"),
             Self::Backups => f.write_str("backups"),
         }
     }

@@ -58,7 +58,7 @@ pub fn write(folder: &Path, owner: Owner, cluster: ClusterId) {
         return;
     }
     if let Err(error) = replace(folder, &text) {
-        tracing::warn!(%error, file = NAME, "write down whose data folder this is");
+        tracing::warn!(%error, file = NAME, "failed to write the data directory's owner file");
     }
 }
 
@@ -76,7 +76,7 @@ pub(super) fn read(folder: &Path) -> Result<Option<Found>, NotOurs> {
         Ok(text) => text,
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         Err(error) => {
-            tracing::warn!(%error, file = NAME, "read whose data folder this is");
+            tracing::warn!(%error, file = NAME, "failed to read the data directory's owner file");
             return Ok(None);
         }
     };

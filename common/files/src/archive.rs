@@ -46,17 +46,22 @@ pub(super) fn each(
     }
     let mut archive = ZipArchive::new(source).map_err(unpack)?;
     if archive.len() as u64 != files {
-        return Err(broken("its directory names a file twice, or not all of its files"));
+        return Err(broken(
+            "damaged archive: its directory lists a file twice or omits a file; download or create it again",
+        ));
     }
     if archive.has_overlapping_files().map_err(unpack)? {
-        return Err(broken("files overlap in it"));
+        return Err(broken("damaged archive: its files overlap; download or create it again"));
     }
     let outer = options.declared(name);
     if workbook::is_workbook(&archive) {
         return workbook::each(name, archive, &outer, visit);
     }
     if workbook::is_open_document(&archive) {
-        return Err(ListFileError::Workbook { file: name.into(), why: "an OpenDocument spreadsheet (.ods)".into() });
+        return Err(ListFileError::Workbook {
+            file: name.into(),
+            why: "OpenDocument spreadsheets (.ods) are not supported".into(),
+        });
     }
     let (mut lists, mut skipped) = (0, Vec::new());
     for at in 0..archive.len() {
@@ -93,7 +98,7 @@ fn is_companion(file: &str) -> bool {
 
 /// How many files the archive's directory has, if the file is one whole archive and nothing else.
 fn directory(source: &mut (impl Read + Seek), length: u64) -> io::Result<Result<u64, &'static str>> {
-    const CUT_OFF: Result<u64, &str> = Err("ends before its directory does: the archive is cut off or damaged");
+    const CUT_OFF: Result<u64, &str> = Err("the archive is truncated or damaged; download or create it again");
 
     let tail_bytes = length.min((END_BYTES + MAX_COMMENT_BYTES) as u64);
     let mut tail = vec![0; tail_bytes as usize];
@@ -114,7 +119,7 @@ fn directory(source: &mut (impl Read + Seek), length: u64) -> io::Result<Result<
     let is_large = files == u16::MAX || size == u32::MAX || start == u32::MAX;
     let (files, size, start, end) = match is_large {
         false if (u16_at(record, 4), u16_at(record, 6)) != (0, 0) => {
-            return Ok(Err("one part of an archive in several"));
+            return Ok(Err("multipart archives are not supported; create a single archive"));
         }
         false => (u64::from(files), u64::from(size), u64::from(start), end),
         true => match large_end(source, end)? {
@@ -125,7 +130,7 @@ fn directory(source: &mut (impl Read + Seek), length: u64) -> io::Result<Result<
     // With bytes in front of the first file, between the files and the directory, or behind it, other readers may see
     // other files than this one.
     if start.checked_add(size) != Some(end) {
-        Ok(Err("its directory is not where its end says"))
+        Ok(Err("damaged archive: its directory is at the wrong offset; download or create it again"))
     } else {
         Ok(Ok(files))
     }

@@ -58,7 +58,7 @@ pub struct BlockChange {
 
 /// More changes than were allowed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("more than {max} changes")]
+#[error("more than {max} changes (the router's limit, import.max_changes); import fewer change lists at a time")]
 pub struct TooManyChanges {
     /// The limit that was set.
     pub max: usize,
@@ -66,7 +66,10 @@ pub struct TooManyChanges {
 
 /// One number is both added and deleted at one time, so the order of the two is unknown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("changes {first} and {second} add and delete the same number at the same time")]
+#[error(
+    "changes {first} and {second} add and delete the same number at the same time, so their order is unknown; \
+     remove one of them, or load the full list"
+)]
 pub struct AmbiguousChange {
     /// One of the two, counted from 1 in the order that the changes came in.
     pub first: u64,

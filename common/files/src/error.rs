@@ -15,24 +15,24 @@ pub type SinkError = Box<dyn std::error::Error + Send + Sync>;
 #[serde(rename_all = "snake_case")]
 pub enum LineError {
     /// A byte 0, as after a crash of the machine that wrote the file.
-    #[error("a NUL byte")]
+    #[error("contains a NUL byte")]
     NulByte,
     /// Bytes that are no text.
-    #[error("not UTF-8")]
+    #[error("not valid UTF-8")]
     NotUtf8,
     /// Something other than digits where digits belong.
     #[error("not a number")]
     NotDigits,
     /// `2.01556E+09`: the last digits are gone.
-    #[error("digits lost by a spreadsheet: export the list again, with the numbers as text")]
+    #[error("a spreadsheet dropped digits from this number: format the column as text and export the list again")]
     Shortened,
     /// `202XXXXXXX`: many numbers at once.
-    #[error("a pattern, not a number: `dnc rule add area_code` blocks a whole area code")]
+    #[error("a pattern, not a number: to block a whole area code, use `dnc rule add area_code`")]
     Pattern,
     /// A plus sign in front of the ten digits of a North American number.
     #[error(
-        "a plus sign in front of ten digits: a number of North America begins with +1; of another country, put a space \
-         behind its code"
+        "ambiguous plus sign before 10 digits: start a North American number with +1, or put a space after \
+         another country's code"
     )]
     CodeMissing,
     /// Too short to be a number.
@@ -43,77 +43,78 @@ pub enum LineError {
     TooManyDigits,
     /// The last line has no line end and is shorter than the one before it, or ends in an empty cell.
     #[error(
-        "the last line may be cut off: it has no line end, and is shorter than the one before or ends in an empty cell"
+        "the last line may be truncated: it has no line ending, and is shorter than the previous line or ends in \
+         an empty cell"
     )]
     CutOff,
     /// National digits of a country whose numbers have no known length.
-    #[error("a plus sign and a country code are needed: the length of national numbers is not known")]
+    #[error("add a plus sign and country code: the length of this country's national numbers is unknown")]
     CountryMissing,
     /// No country code begins with 0.
-    #[error("a country code cannot begin with 0")]
+    #[error("a country code cannot start with 0")]
     CountryCode,
     /// A 0 in front of the national number, which is not part of it.
-    #[error("a trunk prefix 0 in front of the number")]
+    #[error("remove the trunk prefix 0 before the number")]
     TrunkPrefix,
     /// More or fewer columns than the format has.
-    #[error("not the expected columns")]
+    #[error("wrong number of columns")]
     Columns,
     /// The column of the number is empty.
-    #[error("no number in the number's column")]
+    #[error("the phone number is missing")]
     Missing,
     /// A quoted field without its closing quote, or one that would swallow lines which look like rows.
-    #[error("a quote is opened and not closed")]
+    #[error("unclosed quote")]
     OpenQuote,
     /// What should say whether the number may be called says neither.
-    #[error(
-        "neither yes nor no in the column that says who may not be called; name the numbers' column to take all rows"
-    )]
+    #[error("the do-not-call column is neither yes nor no: correct it, or remove the column to import all rows")]
     Flag,
     /// A carriage return within a line.
-    #[error("a carriage return within the line: save the file with the line ends of Windows or Unix")]
+    #[error("carriage return inside the line: save the file with Windows or Unix line endings")]
     CarriageReturn,
     /// The number lies outside the area that the file declares.
-    #[error("a number outside the area that the file is for")]
+    #[error("the number is outside the file's area code")]
     OutsideArea,
     /// A tag that is not closed before the next one, or whose attributes cannot be read.
-    #[error("a malformed tag")]
+    #[error("malformed XML tag")]
     MalformedTag,
     /// A tag that lists do not have.
-    #[error("an unknown tag")]
+    #[error("unknown XML tag")]
     UnknownTag,
     /// Text between tags.
-    #[error("text between tags")]
+    #[error("unexpected text between XML tags")]
     TextBetweenTags,
     /// A tag for an area that does not hold an area code.
-    #[error("not an area code")]
+    #[error("invalid area code")]
     AreaCode,
     /// Seven digits outside any area.
-    #[error("a local number outside any area")]
+    #[error("local number without an area code")]
     NoArea,
     /// A change that is neither an addition nor a deletion. It puts the whole file in doubt: it may say what later lines
     /// take for granted.
-    #[error("an unknown action: the whole file is refused")]
+    #[error("unknown action (neither add nor delete), so the whole file is rejected")]
     UnknownAction,
     /// A line in front of the list, which the mapping skips, looks like the lines of the list.
-    #[error("a line that is skipped holds a number: the whole file is refused")]
+    #[error("a line that the mapping skips contains a number, so the whole file is rejected")]
     SkippedNumber,
     /// What should be a time cannot be read as one, or is none that a list can know of.
-    #[error("not a time")]
+    #[error("invalid date or time")]
     Time,
     /// `11/10/2026`, and no other date of the file that tells.
-    #[error("day and month cannot be told apart: write dates as 2026-11-30, or say in a mapping how they are written")]
+    #[error("ambiguous day and month: write dates as 2026-11-30, or set the date format in a mapping")]
     DayOrMonth,
     /// Days, times of day and times with a zone next to each other: their order would be a guess.
-    #[error("a time that tells more or less than those before it")]
+    #[error(
+        "the timestamp has a different form than earlier ones: use a date, a time or a time with a zone throughout"
+    )]
     TimeForm,
     /// Bytes outside ASCII in front of a column that has its place in bytes.
-    #[error("not ASCII: columns of fixed width cannot be counted")]
+    #[error("non-ASCII characters are not allowed in a fixed-width line")]
     NotAscii,
     /// What should be a country's calling code is none.
-    #[error("not a country's calling code")]
+    #[error("invalid country calling code")]
     Country,
     /// The number begins with the code of another country than its line names.
-    #[error("a number of another country than the line names: write it with a plus sign and its country code")]
+    #[error("the number does not match the line's country: write it with a plus sign and its country code")]
     OtherCountry,
 }
 
@@ -121,7 +122,7 @@ pub enum LineError {
 #[derive(Debug, thiserror::Error)]
 pub enum ListFileError {
     /// The input failed, or an archive's content does not match its checksum.
-    #[error("read {file}")]
+    #[error("cannot read {file}")]
     Read {
         /// The file's name.
         file: String,
@@ -130,30 +131,28 @@ pub enum ListFileError {
         source: io::Error,
     },
     /// The receiver of the numbers refused one.
-    #[error("store the numbers")]
+    #[error("cannot store the numbers")]
     Sink(#[source] SinkError),
     /// None of the known forms.
     #[error(
-        "{file}: unknown format; looked for lines with a number, changes, XML with <list>, <ac> and <ph> tags, vCards, \
-         and a header with a column such as phone, mobile or number; if the numbers' column has another name or none, \
-         say which (csv_column, such as 2)"
+        "{file}: unknown format; expected one number per line, a change list, XML with <list>, <ac> and <ph> \
+         tags, vCards, or a header with a column such as phone, mobile or number. Name the number column phone, \
+         or select it in a list import with csv_column (dnc import --csv-column 2)"
     )]
     UnknownFormat {
         /// The file's name.
         file: String,
     },
     /// A list of additions and deletions whose layout is not known.
-    #[error(
-        "{file}: a change list in a layout that is not known; lines of `number,time,A|D` are, for others use a mapping"
-    )]
+    #[error("{file}: unknown change list layout; use `number,time,A|D` lines, or describe the layout in a mapping")]
     ChangeList {
         /// The file's name.
         file: String,
     },
     /// A list of a registry's own form, where numbers with what belongs to them are expected.
     #[error(
-        "{file}: a registry's list or its changes, which only an import reads; if D in its lines stands for \"do not \
-         call\", give the file a header such as phone,date,code or leave the other columns out"
+        "{file}: this looks like a registry download or change list, which only a list import can read; if D \
+         means \"do not call\", add a header such as phone,date,code or remove the other columns"
     )]
     RegistryList {
         /// The file's name.
@@ -163,25 +162,32 @@ pub enum ListFileError {
     #[error("{0}")]
     FatalLine(BadLine),
     /// A full list and a change list in one archive.
-    #[error("{file}: full lists and change lists in one archive")]
+    #[error("{file}: the archive contains both full lists and change lists; import them separately")]
     MixedKinds {
         /// The first file that differs.
         file: String,
     },
     /// The mapping cannot be used.
-    #[error("the mapping cannot be used")]
+    #[error("invalid mapping")]
     Mapping(#[from] BadMapping),
     /// The mapped format without a mapping, or a mapping together with another format.
-    #[error("format {0}: a mapping goes with the format mapped, and with no other")]
+    #[error("format {0}: a mapping requires the format `mapped`, and that format requires a mapping")]
     MappingAndFormat(Format),
     /// The mapping has no column for times, and nothing else says when the changes happened.
-    #[error("{file}: its changes have no times, and neither its name nor the caller says of when the list is")]
+    #[error(
+        "{file}: cannot date this change list: its rows have no timestamps and its name has no date; set the list \
+         date (dnc import --list-date)"
+    )]
     ChangeTime {
         /// The file's name.
         file: String,
     },
     /// Too many lines gave no number.
-    #[error("{count} or more bad lines where {max} are allowed: {}", list(.first))]
+    #[error(
+        "too many invalid lines (at least {count}, limit {max}): {}; fix the file or raise the limit \
+         (dnc import --max-bad-lines)",
+        list(.first)
+    )]
     TooManyBadLines {
         /// Bad lines seen before reading stopped.
         count: u64,
@@ -191,13 +197,13 @@ pub enum ListFileError {
         first: Vec<BadLine>,
     },
     /// A list of nobody.
-    #[error("{file}: no numbers")]
+    #[error("{file}: no numbers found")]
     Empty {
         /// The file's name.
         file: String,
     },
     /// The file ends within a tag or before its list does.
-    #[error("{file}: ends before its list does")]
+    #[error("{file}: the file is truncated; download it again")]
     CutOff {
         /// The file's name.
         file: String,
@@ -213,7 +219,7 @@ pub enum ListFileError {
         max: usize,
     },
     /// More bytes than allowed.
-    #[error("{file}: more than {max} bytes")]
+    #[error("{file}: larger than the limit of {max} bytes")]
     TooLarge {
         /// The file's name.
         file: String,
@@ -221,7 +227,9 @@ pub enum ListFileError {
         max: u64,
     },
     /// An archive that unpacks to far more than lists do.
-    #[error("{file}: unpacks to more than {max} times the size of its archive")]
+    #[error(
+        "{file}: expands to more than {max} times the size of its archive; extract it and import the extracted file"
+    )]
     Bomb {
         /// The file's name.
         file: String,
@@ -229,7 +237,7 @@ pub enum ListFileError {
         max: u64,
     },
     /// More files in an archive than allowed.
-    #[error("{file}: more than {max} files in the archive")]
+    #[error("{file}: more than {max} files in the archive; split it into smaller archives")]
     TooManyFiles {
         /// The archive's name.
         file: String,
@@ -237,27 +245,28 @@ pub enum ListFileError {
         max: usize,
     },
     /// An archive within an archive.
-    #[error("{file}: an archive within an archive")]
+    #[error("{file}: nested archives are not supported; extract the inner archive first")]
     NestedArchive {
         /// The inner archive's name.
         file: String,
     },
     /// Several files or sheets where one table is meant.
-    #[error("{file}: holds more than one table: save the one that is meant as a file of its own")]
+    #[error("{file}: contains more than one table; save the one that you want as a separate file")]
     SeveralTables {
         /// The file's name.
         file: String,
     },
     /// Rows that nobody sees, where only those that are meant may stand. A CSV of the sheet would have them too.
     #[error(
-        "{file}: hides rows, or may, as an .xlsb: show all rows, delete those that are not meant, and save it as .xlsx"
+        "{file}: has hidden rows, or is an .xlsb file, which may have them; unhide all rows, delete the unwanted \
+         ones, and save it as .xlsx"
     )]
     HiddenRows {
         /// The workbook's name.
         file: String,
     },
     /// A file that needs a password.
-    #[error("{file}: encrypted")]
+    #[error("{file}: encrypted; remove the password and try again")]
     Encrypted {
         /// The file's name.
         file: String,
@@ -271,7 +280,7 @@ pub enum ListFileError {
         why: &'static str,
     },
     /// The archive cannot be unpacked.
-    #[error("unpack {file}")]
+    #[error("cannot extract {file}")]
     Unpack {
         /// The archive's name.
         file: String,
@@ -280,13 +289,19 @@ pub enum ListFileError {
         source: zip::result::ZipError,
     },
     /// Name, archive and tags declare different areas.
-    #[error("{file}: declared for different areas by its name, its archive or its tags")]
+    #[error(
+        "{file}: its name, its archive's name and its XML tags disagree on the area code; check the file and its name"
+    )]
     Conflict {
         /// The file's name.
         file: String,
     },
     /// No column that holds the numbers, or several of which one may hold those of the callers.
-    #[error("{file}: say which column holds the numbers to list (csv_column); {}", columns(.found))]
+    #[error(
+        "{file}: cannot determine the phone number column ({}); keep a single number column named phone, or \
+         select it in a list import with csv_column (dnc import --csv-column)",
+        columns(.found)
+    )]
     Column {
         /// The file's name.
         file: String,
@@ -295,15 +310,16 @@ pub enum ListFileError {
     },
     /// A list of deletions and nothing else, which nobody called a change list.
     #[error(
-        "{file}: every line ends in D; if that stands for \"do not call\", give the file a header such as phone,date,code \
-         or leave the other columns out; if these numbers are to go off the list, say that the format is change"
+        "{file}: every line ends in D; if D means \"do not call\", add a header such as phone,date,code or remove \
+         the other columns; if D means \"delete\", import it with the format `change` (dnc import --format \
+         change)"
     )]
     OnlyDeletions {
         /// The file's name.
         file: String,
     },
     /// A workbook that is too large, or cannot be read.
-    #[error("{file}: {why}; save its sheet as CSV UTF-8")]
+    #[error("{file}: {why}; save the sheet as CSV UTF-8")]
     Workbook {
         /// The workbook's name.
         file: String,
@@ -311,7 +327,10 @@ pub enum ListFileError {
         why: String,
     },
     /// A default country that does not exist, or impossible national digits.
-    #[error("the default country has no such numbers")]
+    #[error(
+        "invalid default_country or national_digits: expected a country calling code and 4 to 14 digits (10 for \
+         country code 1)"
+    )]
     DefaultCountry,
 }
 
@@ -339,7 +358,7 @@ impl ListFileError {
 
 /// The columns that could hold the numbers, as part of a sentence.
 fn columns(found: &[String]) -> String {
-    if found.is_empty() { "its header names none".into() } else { format!("it could be: {}", found.join(", ")) }
+    if found.is_empty() { "no match in the header".into() } else { format!("candidates: {}", found.join(", ")) }
 }
 
 /// Bad lines as one line of text.

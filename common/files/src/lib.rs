@@ -149,7 +149,7 @@ fn decoded(
     let (head, length) = decode::head_of(source).map_err(|error| ListFileError::read(name, error))?;
     let head = &head[..length];
     if head == OLD_WORKBOOK {
-        let why = "an Excel workbook of the old kind (.xls), or one with a password".into();
+        let why = "legacy (.xls) and password-protected Excel workbooks are not supported".into();
         return Err(ListFileError::Workbook { file: name.into(), why });
     }
     let mut whole = Cursor::new(head).chain(source);

@@ -136,22 +136,24 @@ pub enum Position {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum BadMapping {
     /// A delimiter that could be part of a column.
-    #[error("the delimiter is no ASCII punctuation, space or tab, or it is a quote or a plus sign")]
+    #[error("the delimiter must be a space, a tab, or ASCII punctuation other than a quote or plus sign")]
     Delimiter,
     /// A span in a delimited layout, or a column in one of fixed width.
-    #[error("a delimited layout takes columns, one of fixed width takes spans")]
+    #[error("a delimited layout needs columns, and a fixed-width layout needs spans")]
     Layout,
     /// A column or span that no line has.
-    #[error("columns count from 1 to {MAX_COLUMNS}, and a span has a start of at least 1 and a length")]
+    #[error("columns must be 1 to {MAX_COLUMNS}, and a span needs a start and a length of at least 1")]
     Position,
     /// Two meanings for one place.
-    #[error("two columns have the same place")]
+    #[error("two columns overlap")]
     Overlap,
     /// Words that do not tell additions from deletions.
-    #[error("the words for add and delete are none, too many, too long, repeated, empty, or have spaces around them")]
+    #[error(
+        "the values for add and delete are missing, too many, too long, duplicated, empty, or surrounded by spaces"
+    )]
     Words,
     /// A form of times that does not make a time.
-    #[error("the pattern of times cannot be used: {0}")]
+    #[error("invalid time format: {0}")]
     TimePattern(&'static str),
 }
 
@@ -279,6 +281,6 @@ mod as_char {
 
     pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u8, D::Error> {
         let delimiter = char::deserialize(deserializer)?;
-        u8::try_from(delimiter).map_err(|_| de::Error::custom("a delimiter is one ASCII character"))
+        u8::try_from(delimiter).map_err(|_| de::Error::custom("the delimiter must be one ASCII character"))
     }
 }

@@ -44,13 +44,15 @@ impl Pattern {
     /// Understands a pattern, if every text that fits it is one time only; the error says what is wrong with it.
     pub fn new(text: &str) -> Result<Self, &'static str> {
         if text.len() > MAX_PATTERN_BYTES || !text.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
-            return Err("it is longer than 64 characters, or some of them are not printable ASCII");
+            return Err("must be at most 64 printable ASCII characters");
         }
         let mut items = Vec::new();
         let mut bytes = text.bytes();
         while let Some(byte) = bytes.next() {
             let item = match byte {
-                b'%' => Item::of(bytes.next()).ok_or("only %Y %y %m %b %d %H %I %p %M %S %f %z and %% are known")?,
+                b'%' => {
+                    Item::of(bytes.next()).ok_or("only %Y %y %m %b %d %H %I %p %M %S %f %z and %% are supported")?
+                }
                 byte => Item::Literal(byte),
             };
             items.push(item);
@@ -64,10 +66,10 @@ impl Pattern {
         let fractions = count(|item| matches!(item, Item::Fraction));
         let zones = count(|item| matches!(item, Item::Zone));
         if (years, months, field(Field::Day)) != (1, 1, 1) {
-            return Err("it needs one year, one month and one day");
+            return Err("must have exactly one year, one month and one day");
         }
         if half_day != meridiem {
-            return Err("%I and %p belong together");
+            return Err("%I and %p must be used together");
         }
         // Of hour, minute, second and fraction each needs the one before it.
         let steps = [1, hours, field(Field::Minute), field(Field::Second), fractions];

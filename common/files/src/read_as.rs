@@ -47,7 +47,7 @@ impl fmt::Display for ReadAs {
             parts.push(format!("rows without a number: {}", self.blank));
         }
         if self.callable > 0 {
-            parts.push(format!("rows left out, which say that their number may be called: {}", self.callable));
+            parts.push(format!("rows skipped because they are marked as callable: {}", self.callable));
         }
         f.write_str(&parts.join("; "))
     }

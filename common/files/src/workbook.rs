@@ -87,7 +87,7 @@ pub(super) fn each<R: Read + Seek>(
         true => Xlsb::new(source).map(|book| Box::new(book) as _).map_err(|error| error.to_string()),
         false => Xlsx::new(source).map(|book| Box::new(book) as _).map_err(|error| error.to_string()),
     };
-    let mut book = book.map_err(|error| refuse(format!("not read as a workbook: {error}")))?;
+    let mut book = book.map_err(|error| refuse(format!("cannot read the workbook: {error}")))?;
     let is_table = |sheet: &Sheet| sheet.visible == SheetVisible::Visible && sheet.typ == SheetType::WorkSheet;
     let sheets: Vec<_> = book.sheets().iter().map(|sheet| (sheet.name.clone(), is_table(sheet))).collect();
     let mut skipped = Vec::new();
@@ -136,7 +136,7 @@ fn hides_rows(sheet: impl Read) -> io::Result<bool> {
         tag.clear();
         match sheet.by_ref().take(MAX_TAG_BYTES).read_until(b'>', &mut tag)? as u64 {
             0 => return Ok(false),
-            MAX_TAG_BYTES => return Err(io::Error::other("a text that is too long for a cell")),
+            MAX_TAG_BYTES => return Err(io::Error::other("a cell's text is too long")),
             _ => {}
         }
         let tag = &tag[memrchr(b'<', &tag).map_or(0, |at| at + 1)..];
@@ -161,7 +161,7 @@ fn check_size<R: Read + Seek>(archive: &mut ZipArchive<R>) -> io::Result<Result<
             let length = io::copy(&mut part.take(left + 1), &mut io::sink())?;
             match left.checked_sub(length) {
                 Some(rest) => left = rest,
-                None => return Ok(Err("a workbook with more text than is read at once")),
+                None => return Ok(Err("the workbook contains too much text")),
             }
         }
     }

@@ -38,10 +38,10 @@ pub struct Sealed {
 #[derive(Debug, thiserror::Error)]
 pub enum BadKeyFile {
     /// It cannot be read.
-    #[error("read the key file {}", .0.display())]
+    #[error("cannot read key file {}", .0.display())]
     Read(PathBuf, #[source] std::io::Error),
     /// Something else than keys stands in it, or nothing.
-    #[error("the key file {} must hold 32 bytes a line, as 64 hexadecimal digits or in base64", .0.display())]
+    #[error("key file {} must contain one 32-byte key per line, as 64 hexadecimal digits or in base64", .0.display())]
     Malformed(PathBuf),
 }
 

@@ -36,7 +36,7 @@ pub enum BadKey {
     #[error(transparent)]
     File(#[from] BadKeyFile),
     /// The variable holds no key.
-    #[error("{VARIABLE} must hold 32 bytes, as 64 hexadecimal digits or in base64")]
+    #[error("{VARIABLE} must contain 32 bytes, as 64 hexadecimal digits or in base64")]
     Variable,
 }
 
@@ -44,13 +44,13 @@ pub enum BadKey {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SecretError {
     /// This router has no key to encrypt with.
-    #[error("this router has no key to encrypt it with: set secret_key_file or {VARIABLE}")]
+    #[error("this router has no secret key to encrypt credentials with: set secret_key_file or {VARIABLE}")]
     None,
     /// It was sealed under another key, for another registry, or changed since.
-    #[error("the stored key does not open: it was sealed under another secret key; give it again")]
+    #[error("cannot decrypt the stored key: it was encrypted with a different secret key; set it again")]
     Sealed,
     /// It is too long, or empty.
-    #[error("a key has 1 to {MAX_KEY} bytes")]
+    #[error("the key must be 1 to {MAX_KEY} bytes")]
     Length,
 }
 

@@ -62,14 +62,14 @@ fn open(
         builder = builder.region(REGION);
     }
     if let Some(key) = key {
-        let (id, secret) = key.split_once(':').ok_or_else(|| {
-            SourceError::never("its key must be the access key's id, a colon, and the secret access key")
-        })?;
+        let (id, secret) = key
+            .split_once(':')
+            .ok_or_else(|| SourceError::never("the key must have the form ACCESS_KEY_ID:SECRET_ACCESS_KEY"))?;
         builder = builder.access_key_id(id).secret_access_key(secret).disable_config_load().disable_ec2_metadata();
     }
     let transport = Paced { inner: ReqwestTransport::new(client(options)?), limit: limit.clone() };
     let context = OperationContext::new().with_http_transport(HttpTransporter::new(transport));
-    let bucket = Operator::new(builder).map_err(|why| bucket_error(&why, "prepare for object storage"))?;
+    let bucket = Operator::new(builder).map_err(|why| bucket_error(&why, "cannot create the object storage client"))?;
     Ok(bucket.with_context(context))
 }
 
@@ -78,14 +78,14 @@ pub fn bucket_error(error: &opendal::Error, doing: &str) -> SourceError {
     let never = |what: &str| SourceError::never(format!("{doing}: {what}"));
     let later = |what: &str| SourceError::later(format!("{doing}: {what}"));
     match error.kind() {
-        ErrorKind::NotFound => never("there is no such bucket or file"),
-        ErrorKind::PermissionDenied => never("it wants another key, or none was given"),
-        ErrorKind::ConfigInvalid => never("bucket, endpoint, region or key are not as they must be"),
-        ErrorKind::RateLimited => later("it asks for fewer requests"),
+        ErrorKind::NotFound => never("bucket or file not found"),
+        ErrorKind::PermissionDenied => never("access denied; the key is wrong or missing"),
+        ErrorKind::ConfigInvalid => never("invalid bucket, endpoint, region or key"),
+        ErrorKind::RateLimited => later("rate limited by the server"),
         ErrorKind::ConditionNotMatch => later("the file changed after it was listed"),
-        ErrorKind::Unexpected if error.is_temporary() => later("the connection broke, or it could not answer"),
-        ErrorKind::Unexpected => later("it answers something else than object storage does"),
-        kind => never(&format!("it does not work: {kind}")),
+        ErrorKind::Unexpected if error.is_temporary() => later("connection lost or server unavailable"),
+        ErrorKind::Unexpected => later("unexpected response; check that the endpoint is object storage"),
+        kind => never(&format!("object storage error: {kind}")),
     }
 }
 
@@ -93,12 +93,12 @@ pub fn bucket_error(error: &opendal::Error, doing: &str) -> SourceError {
 pub fn object_storage_cause(why: &opendal::Error) -> String {
     let io = std::error::Error::source(why).and_then(|source| source.downcast_ref::<std::io::Error>());
     match (why.kind(), io) {
-        (ErrorKind::NotFound, _) => "there is no such bucket, folder or file".into(),
-        (ErrorKind::PermissionDenied, _) => "the router may not do that there".into(),
-        (ErrorKind::ConfigInvalid, _) => "bucket, endpoint, region or key are not as they must be".into(),
-        (ErrorKind::RateLimited, _) => "it asks for fewer requests".into(),
+        (ErrorKind::NotFound, _) => "bucket, directory or file not found".into(),
+        (ErrorKind::PermissionDenied, _) => "access denied; check the router's credentials and permissions".into(),
+        (ErrorKind::ConfigInvalid, _) => "invalid bucket, endpoint, region or key".into(),
+        (ErrorKind::RateLimited, _) => "rate limited by the server".into(),
         (_, Some(io)) => io.to_string(),
-        (ErrorKind::Unexpected, None) => "it cannot be reached, or answers something else than it should".into(),
-        (kind, None) => format!("it does not work: {kind}"),
+        (ErrorKind::Unexpected, None) => "the server is unreachable or returned an unexpected response".into(),
+        (kind, None) => format!("storage error: {kind}"),
     }
 }

@@ -17,7 +17,7 @@ pub fn client(options: &SyncOptions) -> Result<Client, SourceError> {
         if attempt.previous().len() > MAX_REDIRECTS {
             attempt.error("too many redirects")
         } else if from_https && attempt.url().scheme() != "https" {
-            attempt.error("a redirect from HTTPS to HTTP")
+            attempt.error("redirect from HTTPS to HTTP")
         } else {
             attempt.follow()
         }
@@ -29,7 +29,7 @@ pub fn client(options: &SyncOptions) -> Result<Client, SourceError> {
         .connect_timeout(options.connect())
         .read_timeout(options.idle())
         .build()
-        .map_err(|why| SourceError::never(format!("prepare for HTTP: {}", http_cause(why))))
+        .map_err(|why| SourceError::never(format!("cannot create the HTTP client: {}", http_cause(why))))
 }
 
 /// The innermost cause in words.

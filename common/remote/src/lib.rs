@@ -18,4 +18,4 @@ pub use self::options::SyncOptions;
 pub use self::rate_limit::RateLimit;
 
 /// What is said of a place that callers may not name.
-pub const NOT_ALLOWED: &str = "this router's settings do not allow this place: see sync.places";
+pub const NOT_ALLOWED: &str = "this location is not allowed by the router's settings: add it to sync.places";

@@ -18,22 +18,22 @@ pub struct Location {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadLocation {
     /// Too long.
-    #[error("a source's URL has at most {MAX_URL} bytes")]
+    #[error("the URL must be at most {MAX_URL} bytes")]
     TooLong,
     /// Not a URL.
-    #[error("a source is a URL, such as https://lists.example/federal.zip")]
+    #[error("expected a URL, such as https://lists.example/federal.zip")]
     NotAUrl,
     /// Of another kind.
-    #[error("a source is file://, http://, https://, s3:// or sftp://")]
+    #[error("the URL must start with file://, http://, https://, s3:// or sftp://")]
     Scheme,
     /// No folder on this machine.
-    #[error("a watched folder is file:// and an absolute path, such as file:///var/lists")]
+    #[error("a file:// URL needs an absolute path, such as file:///var/lists")]
     NoFolder,
     /// No host or bucket.
-    #[error("the source's URL names no host or bucket")]
+    #[error("the URL has no host or bucket")]
     NoHost,
     /// A password or key where everybody can read it.
-    #[error("a source's URL holds no password; give it as the registry's key, which is stored encrypted")]
+    #[error("the URL must not contain a password; set it as the registry's key, which is stored encrypted")]
     Password,
 }
 

@@ -63,7 +63,7 @@ fn changes_that_did_not_load_come_back_and_load_once_they_are_mended() {
         "2015550100,2026-08-29T08:00:00,A\n201,555010,2026-08-29T08:00:00,A\n2015550101,soon,D\nx2015550101\n";
     let (summary, _) = entries("list.txt", content, &options).unwrap();
     let expected = "phone_number,changed_at,action,rejected_because\n201555010,2026-08-29T08:00:00,A,too few digits\n\
-                    2015550101,soon,D,not a time\nx2015550101,,,not the expected columns\n";
+                    2015550101,soon,D,invalid date or time\nx2015550101,,,wrong number of columns\n";
     assert_eq!((summary.rejects.text.as_str(), summary.rejects.left_out), (expected, 0));
     let mended = expected.replace("201555010,", "2015550100,").replace("soon", "2026-08-29 08:00");
     let mended = mended.split_once("x2").unwrap().0;
@@ -98,7 +98,7 @@ fn an_unknown_action_refuses_the_file_whatever_is_tolerated() {
         let options = Options { max_bad_lines: 1_000, ..Options::default() };
         match changes_with("list.txt", format!("{good}\n{bad}{good}"), &options) {
             Err(error @ ListFileError::FatalLine(_)) => {
-                let said = "list.txt line 3: an unknown action: the whole file is refused";
+                let said = "list.txt line 3: unknown action (neither add nor delete), so the whole file is rejected";
                 assert_eq!(error.to_string(), said, "{bad}");
             }
             other => panic!("{bad}: {other:?}"),

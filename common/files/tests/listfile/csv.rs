@@ -43,7 +43,7 @@ fn a_table_of_changes_needs_a_mapping() {
         let content = format!("{header}\n2015550143,2026-11-10,A\n");
         let error = reading("list.csv", content).unwrap_err();
         assert!(matches!(error, ListFileError::ChangeList { .. }), "{error:?}");
-        assert!(error.to_string().contains("use a mapping"), "{error}");
+        assert!(error.to_string().contains("describe the layout in a mapping"), "{error}");
     }
 }
 
@@ -73,7 +73,7 @@ fn the_numbers_of_all_phone_columns_are_taken_unless_one_is_named() {
 fn columns_of_callers_and_called_are_refused_until_one_is_named() {
     let content = "from_phone,to_phone\n2015550199,2015550100\n";
     let error = reading("list.csv", content).unwrap_err();
-    assert!(error.to_string().ends_with("it could be: from_phone, to_phone"), "{error}");
+    assert!(error.to_string().contains("(candidates: from_phone, to_phone)"), "{error}");
     let named = Options { csv_column: Some("to_phone".into()), ..Options::default() };
     assert_eq!(reading_with("list.csv", content, &named).unwrap().1, [A]);
 }

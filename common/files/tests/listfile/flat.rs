@@ -147,7 +147,11 @@ fn reading_stops_when_enough_bad_lines_are_known() {
 #[test]
 fn no_error_repeats_the_content() {
     let error = reading("list.txt", "201,5550100\n2015559876543\n").unwrap_err();
-    assert_eq!(error.to_string(), "1 or more bad lines where 0 are allowed: list.txt line 2: too many digits");
+    assert_eq!(
+        error.to_string(),
+        "too many invalid lines (at least 1, limit 0): list.txt line 2: too many digits; fix the file or raise the \
+         limit (dnc import --max-bad-lines)"
+    );
     assert!(!format!("{error:?}").contains("5559"));
 }
 

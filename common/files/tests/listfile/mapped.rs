@@ -153,7 +153,7 @@ fn lines_that_did_not_load_come_back_and_the_mapping_reads_them_once_they_are_me
     };
     let piped = Mapping { skip_lines: 1, ..pipe(2) };
     let given = rejects("who|phone\nAda|2015550100\nBo, B.|201555010\nCy\n", &piped);
-    let expected = "who,phone,rejected_because\n\"Bo, B.\",201555010,too few digits\n,Cy,not the expected columns\n";
+    let expected = "who,phone,rejected_because\n\"Bo, B.\",201555010,too few digits\n,Cy,wrong number of columns\n";
     assert_eq!(given, expected);
     let mended = given.replace("201555010,", "2015550101,");
     let again = rejects(&mended, &piped);
@@ -161,7 +161,7 @@ fn lines_that_did_not_load_come_back_and_the_mapping_reads_them_once_they_are_me
     assert_eq!(reading_with("a.csv", again.replace("Cy", "2015550100"), &by(piped)).unwrap().1, [A]);
     let fixed = full(Layout::FixedWidth, NumberColumns::Whole(span(2, 10)));
     let given = rejects("x2015550100\ny20155501\n", &fixed);
-    assert_eq!(given, "y20155501   not the expected columns\n");
+    assert_eq!(given, "y20155501   wrong number of columns\n");
     assert_eq!(reading_with("a.txt", given.replace("01   ", "0101 "), &by(fixed)).unwrap().1, [B]);
 }
 

@@ -122,7 +122,7 @@ fn other_spreadsheets_are_refused_with_the_way_out() {
     let open = zip_of(&[("mimetype", "application/vnd.oasis"), ("content.xml", "<x/>")]);
     for content in [open, b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1 and more".to_vec()] {
         let error = reading("book", content).unwrap_err();
-        assert!(error.to_string().ends_with("save its sheet as CSV UTF-8"), "{error}");
+        assert!(error.to_string().ends_with("save the sheet as CSV UTF-8"), "{error}");
     }
 }
 

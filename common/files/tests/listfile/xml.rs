@@ -108,7 +108,7 @@ fn tags_that_did_not_load_come_back_as_a_table_that_loads_once_it_is_mended() {
     let options = Options { max_bad_lines: 9, max_reject_bytes: 1_000, ..Options::default() };
     let content = "<list><ac val='416'><ph val='5550100'/><ph val='555010'/><px/></ac></list>";
     let (summary, _) = reading_with("list.xml", content, &options).unwrap();
-    let expected = "area_code,phone_number,rejected_because\n416,555010,too few digits\n416,<px/>,an unknown tag\n";
+    let expected = "area_code,phone_number,rejected_because\n416,555010,too few digits\n416,<px/>,unknown XML tag\n";
     assert_eq!((summary.rejects.text.as_str(), summary.rejects.left_out), (expected, 0));
     let mended = expected.replace("555010,", "5550101,").replace("<px/>", "");
     assert_eq!(numbers("rejects.csv", mended), [14_165_550_101]);
