@@ -22,7 +22,7 @@ pub struct Area(u16);
 
 /// A text or an integer that names no area.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("not an area: expected an area code such as 201 or 1201, or a country such as +65")]
+#[error("invalid area code: expected one such as 201 or 1201, or a country code such as +65")]
 pub struct AreaError;
 
 // === impl Area ===

@@ -94,7 +94,7 @@ impl std::str::FromStr for Ground {
 
 /// Text that names no ground.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
-#[error("an exemption rests on purchase, inquiry or consent")]
+#[error("the basis must be purchase, inquiry or consent")]
 pub struct UnknownGround;
 
 // === impl Months ===

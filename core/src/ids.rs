@@ -81,7 +81,7 @@ impl fmt::Display for RequestId {
 
 /// Text that is not a request id.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
-#[error("a request id is a UUID: 32 hexadecimal digits, with or without dashes")]
+#[error("a request ID must be a UUID: 32 hexadecimal digits, with or without dashes")]
 pub struct BadRequestId;
 
 impl FromStr for RequestId {

@@ -69,31 +69,31 @@ pub enum NumberError {
     #[error("longer than {MAX_QUERY_CHARS} characters")]
     TooLong,
     /// A character outside ASCII that stands for none within it, digits of other scripts among them.
-    #[error("a character that is not ASCII")]
+    #[error("contains a non-ASCII character")]
     NonAscii,
     /// A letter: a word, or a number spelled as one.
-    #[error("a letter")]
+    #[error("contains a letter")]
     Letter,
     /// Digits behind the number, such as `x45`: it is asked about without them.
-    #[error("an extension: leave it out")]
+    #[error("contains an extension: remove it")]
     Extension,
     /// `2.01556E+09`: the last digits are gone.
-    #[error("a number that a spreadsheet has shortened: its last digits are gone")]
+    #[error("a spreadsheet dropped the last digits of this number")]
     Shortened,
     /// `'2015550100` or `="2015550100"`, as spreadsheets write a number that is to stay text.
-    #[error("an apostrophe or an equals sign in front: leave it out")]
+    #[error("starts with an apostrophe or equals sign: remove it")]
     Wrapped,
     /// `00` where a plus sign belongs.
-    #[error("00 in front: write a plus sign instead")]
+    #[error("starts with 00: use a plus sign instead")]
     DoubleZero,
     /// Two numbers, or more.
     #[error("more than one number")]
     Several,
     /// A character that neither is a digit nor separates digits.
-    #[error("a character that has no place in a phone number")]
+    #[error("contains a character that is not allowed in a phone number")]
     Character,
     /// A plus sign after the first digit, or a second one.
-    #[error("a plus sign that is not in front")]
+    #[error("a plus sign is allowed only at the start")]
     MisplacedPlus,
     /// Fewer digits than a complete number has.
     #[error("too few digits")]
@@ -102,13 +102,13 @@ pub enum NumberError {
     #[error("too many digits")]
     TooManyDigits,
     /// More than ten digits, not beginning with 1, and no plus sign: the country would be a guess.
-    #[error("more than ten digits need a plus sign and the country code in front")]
+    #[error("a number with more than 10 digits must start with a plus sign and country code")]
     CountryMissing,
     /// No country code begins with 0.
-    #[error("a country code cannot begin with 0")]
+    #[error("a country code cannot start with 0")]
     CountryCode,
     /// A trunk prefix after a country code, as in `+44 (0)20`: it is not part of the number that is dialled.
-    #[error("a trunk prefix (0) after the country code: leave it out")]
+    #[error("remove the trunk prefix (0) after the country code")]
     TrunkPrefix,
     /// A North American area code is 2 to 9, then 0 to 8, then any digit.
     #[error("not a North American area code")]

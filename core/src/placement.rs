@@ -26,7 +26,7 @@ pub struct Candidate {
 
 /// Why shards cannot be placed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{replication} replicas of a shard need as many nodes, and there are {nodes}")]
+#[error("{replication} replicas per shard require as many nodes, but the cluster has {nodes}")]
 pub struct TooFewNodes {
     /// Replicas wanted.
     pub replication: u32,

@@ -49,8 +49,8 @@ pub struct Release {
 /// This release is too old for a cluster. Whoever finds that out changes nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "dnc {VERSION} is too old here: it knows feature level {LEVEL}, and the cluster is at level {cluster}; nothing was changed, \
-     start the release that the other members run"
+    "dnc {VERSION} is too old: it supports feature level {LEVEL}, but the cluster is at level {cluster}; nothing \
+     was changed, start the release that the other members run"
 )]
 pub struct TooOld {
     /// The cluster's level; at least this one if its catalog cannot be read at all.
@@ -147,7 +147,7 @@ mod tests {
         assert!(matches!(refused, NoCatalog::TooOld(TooOld { cluster }) if cluster == LEVEL + 1));
         let told = refused.to_string();
         assert!(
-            told.contains("is too old here") && told.contains(&format!("the cluster is at level {}", LEVEL + 1)),
+            told.contains("is too old:") && told.contains(&format!("the cluster is at level {}", LEVEL + 1)),
             "{told}"
         );
         assert!(open_catalog(&codec::encode(&Catalog { level: LEVEL, ..newer })).is_ok());

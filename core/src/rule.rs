@@ -62,34 +62,34 @@ pub struct Rule {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadPattern {
     /// No such type.
-    #[error("a rule is of type area_code, exchange, prefix or regex")]
+    #[error("the rule type must be area_code, exchange, prefix or regex")]
     Type,
     /// Not an area code.
-    #[error("an area code is three digits such as 201, or + and a country code outside North America")]
+    #[error("an area code must be 3 digits, such as 201, or + and a country code outside North America")]
     AreaCode,
     /// Not an exchange.
-    #[error("an exchange is three digits, the first of them 2 to 9, such as 555")]
+    #[error("an exchange must be 3 digits starting with 2 to 9, such as 555")]
     Exchange,
     /// Not a prefix.
-    #[error("a prefix is six digits, an area code and an exchange, such as 201555")]
+    #[error("a prefix must be 6 digits (area code and exchange), such as 201555")]
     Prefix,
     /// Longer than allowed.
-    #[error("a regular expression has at most {MAX_REGEX_BYTES} bytes")]
+    #[error("a regular expression must be at most {MAX_REGEX_BYTES} bytes")]
     TooLong,
     /// Larger than allowed once compiled.
-    #[error("this regular expression is too large: repeat less")]
+    #[error("this regular expression is too large: use fewer repetitions")]
     TooLarge,
     /// One that lists every number there is.
     #[error("this regular expression matches every number")]
     Everything,
     /// One that lists no number at all.
     #[error(
-        "no number that can be dialled matches this; a regular expression is held against the plus sign and all \
-         digits, as in +12015550100: for 201-555 it begins with ^\\+1201555"
+        "this regular expression matches no dialable number; it is matched against the E.164 form, such as \
+         +12015550100, so for 201-555 start with ^\\+1201555"
     )]
     Nothing,
     /// Not a regular expression.
-    #[error("not a regular expression: {0}")]
+    #[error("invalid regular expression: {0}")]
     Regex(String),
 }
 

@@ -60,7 +60,7 @@ pub struct Block {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadBlock {
     /// It was changed, or the key is another one's.
-    #[error("it does not open with its key")]
+    #[error("cannot decrypt the block: it was modified, or the key is wrong")]
     Sealed,
     /// It holds something else.
     #[error(transparent)]

@@ -18,10 +18,10 @@ pub struct Checkpoint {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadCheckpoint {
     /// It is none at all.
-    #[error("this is no checkpoint")]
+    #[error("malformed checkpoint")]
     Form,
     /// It names another log.
-    #[error("the checkpoint is of another log than the key")]
+    #[error("the checkpoint and the key belong to different logs")]
     OtherLog,
     /// It was changed, or somebody else has made it.
     #[error("the checkpoint is not signed by the log's key")]

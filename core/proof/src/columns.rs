@@ -16,7 +16,7 @@ const MAX_INFLATED: u64 = 256 << 20;
 
 /// Bytes that are no records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("its records cannot be read")]
+#[error("the block's records are malformed")]
 pub struct BadColumns;
 
 /// MessagePack, by these names.

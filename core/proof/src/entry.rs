@@ -191,9 +191,13 @@ impl fmt::Display for Gap {
         match self.cause {
             Cause::Silent => write!(
                 f,
-                "router {router} fell silent: its {after} records up to {from} are there, and none that it made later"
+                "router {router} stopped reporting: its {after} records up to {from} are in the log, and any \
+                 later ones are missing"
             ),
-            Cause::Dropped => write!(f, "router {router} had no room for {records} records from {from} to {until}"),
+            Cause::Dropped => write!(
+                f,
+                "router {router} dropped {records} records from {from} to {until} because its buffer was full"
+            ),
             Cause::Lost => {
                 write!(f, "{records} records of router {router} from {from} to {until} were lost with a shard")
             }

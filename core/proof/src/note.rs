@@ -37,10 +37,10 @@ pub struct SigningKey {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadKey {
     /// Of a key.
-    #[error("a public key is one line of the form name+8 hexadecimal digits+base64, and this is none")]
+    #[error("invalid public key: expected one line of the form name+8 hexadecimal digits+base64")]
     Form,
     /// Of a name.
-    #[error("the name of a key is not empty, and has neither spaces nor a plus sign")]
+    #[error("a key name must not be empty or contain spaces or a plus sign")]
     Name,
 }
 

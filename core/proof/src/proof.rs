@@ -76,7 +76,7 @@ pub struct Proven<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadProof {
     /// It is none.
-    #[error("this is no proof of the format {FORMAT}")]
+    #[error("not a valid proof in the format {FORMAT}")]
     Form,
     /// Its checkpoint is not the log's.
     #[error(transparent)]

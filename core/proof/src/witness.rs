@@ -14,16 +14,16 @@ pub const PATH: &str = "add-checkpoint";
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// The request is none.
-    #[error("this is no request to add a checkpoint")]
+    #[error("malformed add-checkpoint request")]
     Form,
     /// Its checkpoint is not the log's.
     #[error(transparent)]
     Checkpoint(#[from] BadCheckpoint),
     /// The log takes the witness to know another size than it does, which is this.
-    #[error("the witness has signed the log at {0} entries")]
+    #[error("size mismatch: the witness last signed the log at {0} entries")]
     OtherSize(u64),
     /// The log has another past now.
-    #[error("the log does not begin with what the witness has signed")]
+    #[error("the log is inconsistent with the checkpoint that the witness last signed")]
     Inconsistent,
 }
 

@@ -27,10 +27,10 @@ pub struct ApiKey(String);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadApiKey {
     /// Another form.
-    #[error("an API key is dnck_ and {} letters and digits", RANDOM + CHECK)]
+    #[error("invalid API key: expected dnck_ followed by {} letters and digits", RANDOM + CHECK)]
     Form,
     /// The last characters do not fit the others.
-    #[error("this API key was mistyped: its checksum is wrong")]
+    #[error("invalid API key checksum: check the key for typos")]
     Checksum,
 }
 

@@ -92,7 +92,7 @@ impl fmt::Display for KeyId {
 
 /// Text that is no key's id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a key's id is 16 hexadecimal digits, as `dnc key list` shows them; it is not the key itself")]
+#[error("expected a key ID (16 hexadecimal digits, as shown by `dnc key list`), not the key itself")]
 pub struct ParseKeyIdError;
 
 impl FromStr for KeyId {

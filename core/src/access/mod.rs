@@ -96,7 +96,7 @@ pub struct Principal {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Denied {
     /// Their role lacks a permission.
-    #[error("a key of the role {role} does not have the permission {permission}, which this needs")]
+    #[error("this request requires the permission {permission}, which the role {role} does not have")]
     Permission {
         /// Their role.
         role: Role,
@@ -104,7 +104,7 @@ pub enum Denied {
         permission: Permission,
     },
     /// It is about more than their tenant.
-    #[error("this needs the permission {0} for the whole cluster, and this key is one tenant's")]
+    #[error("this request requires the permission {0} for the whole cluster, but this key is limited to one tenant")]
     Reach(Permission),
 }
 
@@ -149,7 +149,7 @@ impl fmt::Display for Role {
 
 /// A text that names no role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("admin, compliance, telephony, security, operator or reader")]
+#[error("must be admin, compliance, telephony, security, operator or reader")]
 pub struct ParseRoleError;
 
 impl FromStr for Role {

@@ -39,7 +39,7 @@ pub struct BlockSetBuilder {
 
 /// A list whose numbers spread over more blocks than the builder may hold.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the numbers lie in more than {limit} blocks")]
+#[error("the numbers span more than {limit} blocks of 10,000")]
 pub struct TooManyBlocks {
     /// The limit that was set.
     pub limit: usize,

@@ -52,7 +52,7 @@ pub enum BlockError {
     #[error("the lines of a sparse block are out of order or repeated")]
     Order,
     /// A dense block with fewer lines than a dense block has.
-    #[error("a dense block holds at least {DENSE_FROM} lines, this one {0}")]
+    #[error("a dense block must have at least {DENSE_FROM} lines, but this one has {0}")]
     TooFewForDense(usize),
 }
 

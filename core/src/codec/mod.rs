@@ -31,19 +31,21 @@ pub enum CodecError {
     #[error("encoded value is empty")]
     Empty,
     /// Written by a release that encodes otherwise.
-    #[error("encoded value has version {0}, this release knows versions up to {VERSION}: a newer release wrote it")]
+    #[error(
+        "encoded value has version {0}, but this release supports versions up to {VERSION}: a newer release wrote it"
+    )]
     Newer(u8),
     /// Of an encoding that values of this type never had.
-    #[error("encoded value has version {0}, which values of this type never had")]
+    #[error("encoded value has version {0}, which is invalid for this type")]
     UnknownVersion(u8),
     /// The bytes do not make a value.
-    #[error("encoded value is damaged, or has something that only a newer release knows")]
+    #[error("encoded value is damaged or requires a newer release")]
     Damaged(#[source] rmp_serde::decode::Error),
     /// The bytes do not make a value of codec 3.
     #[error("encoded value of codec 3 is damaged")]
     Damaged3(#[source] bincode::error::DecodeError),
     /// The value was followed by bytes that do not belong to it.
-    #[error("encoded value is followed by stray bytes")]
+    #[error("encoded value has trailing bytes")]
     Trailing,
 }
 

@@ -39,7 +39,7 @@ pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Add
     for Alike { registry, suppression, entries } in Vec::deserialize(deserializer)? {
         bytes += entries.len() * suppression.size();
         if bytes > MAX_BYTES {
-            return Err(D::Error::custom("more additions than a log entry ever held"));
+            return Err(D::Error::custom("too many additions for one log entry"));
         }
         let addition =
             |(number, id)| Addition { number, registry, suppression: Suppression { id, ..suppression.clone() } };

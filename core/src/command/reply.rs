@@ -112,71 +112,74 @@ pub struct Seal {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum ShardRefusal {
     /// A run for a version that is complete.
-    #[error("this version is sealed, it takes no more runs")]
+    #[error("this version is sealed and accepts no more data")]
     Sealed,
     /// A version that was dropped.
-    #[error("this version was given up")]
+    #[error("this version was discarded")]
     Dropped,
     /// A run with blocks out of order, out of range, or of another shard.
-    #[error("a run's blocks must be in order, in its range and of this shard")]
+    #[error("a run's blocks must be in order, within its range and in this shard")]
     BadRun,
     /// A number whose block is of another shard.
     #[error("this number belongs to another shard")]
     WrongShard,
     /// A request id that named another request: recognising it as that one would leave this one undone.
-    #[error("this request id named another request; every request needs its own")]
+    #[error("this request ID was already used for a different request; use a new ID for each request")]
     RequestReused,
     /// A number with too many entries.
-    #[error("a number has at most {0} entries in a registry")]
+    #[error("a number can have at most {0} entries in a registry")]
     TooManyEntries(u32),
     /// A command with more entries than it may have, or with none.
-    #[error("a command adds 1 to {0} entries")]
+    #[error("a command must add 1 to {0} entries")]
     BadBatch(u32),
     /// A version that another one in the making needs, or that is complete, cannot be dropped.
-    #[error("the version is kept")]
+    #[error("the version is still needed and cannot be dropped")]
     Kept,
     /// A request that was carried out once, and of which an entry was removed since: it does not stand any more.
     #[error(
-        "this request was carried out, and its entry was removed since; to list the number again, make a new request"
+        "this request was already applied, and its entry has since been removed; to add the number again, use a \
+         new request ID"
     )]
     Ended,
     /// A text, the metadata, counters or a list of versions that are longer than they may be.
-    #[error("a text, the metadata, the counters or the list of versions is too long")]
+    #[error("a text field, the metadata, the counters or the version list is too long")]
     TooLarge,
     /// What people said of an entry is no message that a shard can read.
-    #[error("the details of an entry cannot be read")]
+    #[error("the details of an entry are malformed")]
     BadDetails,
     /// A version that this shard was told to be made from others.
-    #[error("the version was begun here from other versions than this says")]
+    #[error("this shard started the version from different parent versions")]
     OtherAncestry,
     /// A version that is made from one that is not complete here.
-    #[error("the version that this one is made from is not complete here")]
+    #[error("the parent version is incomplete on this shard")]
     NoParent,
     /// An exemption that rests on what a person's request has ended.
     #[error(
-        "the person asked not to be called, and that ended what there was: an exemption must rest on a day after {0}, \
-         unless `force` says that it came later than that request, or that the request was a mistake"
+        "the consumer opted out, which ended earlier exemptions: the purchase, inquiry or consent must be dated \
+         after {0}. If it did follow the opt-out, or the opt-out was a mistake, grant this exemption individually \
+         with `force`"
     )]
     OptedOut(Date),
     /// An exemption that rests on no later day than that on which others of the number were revoked.
     #[error(
-        "the exemptions of this number were revoked: a purchase, an inquiry or a consent counts again from a day after \
-         {0}, unless `force` says that it came later than the revocation, or that the revocation was a mistake"
+        "this number's exemptions were revoked: the purchase, inquiry or consent must be dated after {0}. If it \
+         did follow the revocation, or the revocation was a mistake, grant this exemption individually with \
+         `force`"
     )]
     Revoked(Date),
     /// An exemption of several that says less than the one that stands.
-    #[error("an exemption from the same source and for the same ground rests on {0}, a later day: it stands as it was")]
+    #[error("not applied: a newer exemption, dated {0}, already exists for this source and basis")]
     Later(Date),
     /// Nobody archives what waits here.
-    #[error("the journal is full: its records wait for the archive of the audit log")]
+    #[error("the audit journal is full: its records are waiting to be archived; see `dnc audit status`")]
     JournalFull,
     /// A value of a cell that was made from an earlier one.
-    #[error("another router has changed it meanwhile")]
+    #[error("another router changed the value concurrently")]
     Overtaken,
     /// An exemption that an earlier file of its source withdrew.
     #[error(
-        "not applied: a newer file withdrew this exemption, dated {0}. Restoring it needs a later date, --restore-withdrawn in an \
-         import, or --force for a single number"
+        "not applied: a newer file withdrew this exemption, dated {0}. To restore it, use a later date, `dnc \
+         exempt import --restore-withdrawn`, or `dnc exempt grant --force` for a single number"
     )]
     Withdrawn(Date),
 }

@@ -44,7 +44,7 @@ pub struct NationalList {
 
 /// A length that no list has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a list has 1 to {MAX_NUMBERS} numbers")]
+#[error("a list must have 1 to {MAX_NUMBERS} numbers")]
 pub struct OutOfRange;
 
 // === impl NationalList ===

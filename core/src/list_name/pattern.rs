@@ -37,22 +37,22 @@ pub enum BadNamePattern {
     #[error("longer than {MAX_BYTES} bytes")]
     TooLong,
     /// It says nothing of a list.
-    #[error("it needs {{date}}, {{area}} or * where names differ, such as tx_{{date}}.zip")]
+    #[error("the pattern needs {{date}}, {{area}} or * where file names differ, such as tx_{{date}}.zip")]
     Fixed,
     /// Braces around something else.
-    #[error("{{{0}}} is not known: there are {{date}}, {{date:%m%d%Y}} and {{area}}")]
+    #[error("unknown placeholder {{{0}}}: use {{date}}, {{date:%m%d%Y}} or {{area}}")]
     Unknown(String),
     /// A brace alone.
-    #[error("a brace is not closed")]
+    #[error("unmatched brace")]
     Open,
     /// The same thing twice.
-    #[error("{{{0}}} stands in it twice")]
+    #[error("{{{0}}} appears twice")]
     Twice(&'static str),
     /// A date in other signs.
-    #[error("%{0} is no part of a date: there are %Y %y %m %d %b %B (the month's name) %q (the quarter)")]
+    #[error("unknown date field %{0}: use %Y %y %m %d %b %B (month name) or %q (quarter)")]
     DatePart(String),
     /// A date without a year.
-    #[error("a date needs its year, %Y or %y")]
+    #[error("the date needs a year, %Y or %y")]
     NoYear,
 }
 
@@ -260,14 +260,14 @@ mod tests {
         for (pattern, why) in [
             ("", "tx_{date}.zip"),
             ("texas.txt", "tx_{date}.zip"),
-            ("tx_{dat}.zip", "{dat} is not known"),
-            ("tx_{date", "not closed"),
-            ("tx_date}", "not closed"),
+            ("tx_{dat}.zip", "unknown placeholder {dat}"),
+            ("tx_{date", "unmatched brace"),
+            ("tx_date}", "unmatched brace"),
             ("{date}{date}", "twice"),
             ("{area}{area}", "twice"),
-            ("{date:%H}", "%H is no part"),
-            ("{date:%}", "% is no part"),
-            ("{date:%m%d}", "needs its year"),
+            ("{date:%H}", "unknown date field %H:"),
+            ("{date:%}", "unknown date field %:"),
+            ("{date:%m%d}", "needs a year"),
             ("{date:%Y%Y}", "twice"),
         ] {
             let refused = pattern.parse::<NamePattern>().expect_err(pattern).to_string();

@@ -271,10 +271,10 @@ impl fmt::Display for Reluctance {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Draining => "is being drained",
-            Self::Lost => "was given up for lost",
+            Self::Lost => "was declared lost",
             Self::NoAddress => "has no address in the catalog",
-            Self::Away => "does not answer",
-            Self::HoldsIt => "holds a replica of it already",
+            Self::Away => "is not responding",
+            Self::HoldsIt => "already has a replica of it",
         })
     }
 }
@@ -326,8 +326,8 @@ mod tests {
         away.takes_none = Some(Reluctance::Away);
         let sites = [site(1, 1), site(2, 2), leaving(3, 3), away];
         let refused = plan(&[vec![1, 2, 3]], &sites).expect_err("nobody is left");
-        let said = "no node can take the replica of shard 0 from node 3: node 1 holds a replica of it already, \
-                    node 2 holds a replica of it already, node 4 does not answer";
+        let said = "no node can take the replica of shard 0 from node 3: node 1 already has a replica of it, \
+                    node 2 already has a replica of it, node 4 is not responding";
         assert_eq!(refused.to_string(), said);
     }
 

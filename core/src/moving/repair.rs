@@ -97,12 +97,12 @@ fn moves(catalog: &Catalog, old: NodeId, new: NodeId, held: &[ShardId]) -> Vec<M
 impl fmt::Display for Waiting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Off => f.write_str("damaged nodes are not replaced by themselves here (repairs_at_once is 0)"),
+            Self::Off => f.write_str("automatic replacement of damaged nodes is disabled (repairs_at_once is 0)"),
             Self::Turn(node) => write!(f, "node {node} is being replaced"),
-            Self::Plan => f.write_str("a plan is being carried out"),
-            Self::Majority(shard) => write!(f, "shard {shard} has no majority of whole replicas without it"),
-            Self::Successor => f.write_str("it has not come back yet without its data"),
-            Self::Place => f.write_str("its successor cannot take what is left of it"),
+            Self::Plan => f.write_str("a plan is in progress"),
+            Self::Majority(shard) => write!(f, "shard {shard} has no quorum of undamaged replicas without this node"),
+            Self::Successor => f.write_str("the node has not yet rejoined without its data"),
+            Self::Place => f.write_str("the replacement node cannot accept the remaining replicas"),
         }
     }
 }

@@ -29,7 +29,7 @@ pub struct Place {
 
 /// Text that names no place that the table knows.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("no country or state is known as `{0}`: expected one such as US, CA or US-TX")]
+#[error("unknown country or state `{0}`: expected a code such as US, CA or US-TX")]
 pub struct UnknownPlace(String);
 
 // === impl Place ===

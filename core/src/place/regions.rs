@@ -20,11 +20,11 @@ pub struct Regions {
 pub enum BadRegion {
     /// Neither an area nor a place.
     #[error(
-        "`{0}` is no area: expected an area code such as 201, a country such as +44 or GB, or a state such as US-TX"
+        "invalid area `{0}`: expected an area code such as 201, a country such as +44 or GB, or a state such as US-TX"
     )]
     Unknown(String),
     /// The registry speaks for another place.
-    #[error("`{named}` lies outside of {place}, for which this registry speaks{hint}")]
+    #[error("`{named}` is outside this registry's jurisdiction, {place}{hint}")]
     Outside {
         /// What was named.
         named: String,
@@ -34,7 +34,7 @@ pub enum BadRegion {
         hint: String,
     },
     /// A place that has no code of its own.
-    #[error("{0} shares its area code or calling code with other places: name the code")]
+    #[error("{0} shares its area code or calling code with other jurisdictions: specify the code instead")]
     Shared(Place),
 }
 
@@ -94,7 +94,7 @@ fn named(text: &str, kind: RegistryKind) -> Option<Place> {
 /// Two letters that name a country may have been meant for a state.
 fn also(text: &str, place: Place) -> String {
     let state = two_letters(text).and_then(|_| Place::state(text)).filter(|state| *state != place);
-    state.map_or_else(String::new, |state| format!("; the state is {state}"))
+    state.map_or_else(String::new, |state| format!("; for the state, write {state}"))
 }
 
 /// Areas in few words, for people: those that make up a country or a state go by its name.
@@ -144,7 +144,7 @@ mod tests {
         assert!(indiana.whole && indiana.areas.contains(&"317".parse().unwrap()));
         assert_eq!(read(&["IN"], RegistryKind::Partner, "").unwrap().areas, areas(&["+91"]));
         let meant = read(&["IN"], RegistryKind::Federal, "US").unwrap_err().to_string();
-        assert!(meant.contains("outside of US") && meant.contains("US-IN"), "{meant}");
+        assert!(meant.contains("outside this registry's jurisdiction, US") && meant.contains("US-IN"), "{meant}");
     }
 
     #[test]

@@ -96,7 +96,7 @@ pub enum RegistryState {
 
 /// Text that names no kind of registry.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
-#[error("a registry is of type federal, state, internal, litigation, wireless or partner")]
+#[error("the registry type must be federal, state, internal, litigation, wireless or partner")]
 pub struct UnknownKind;
 
 /// A name that no registry can have.
@@ -106,10 +106,13 @@ pub enum BadName {
     #[error("a registry needs a name")]
     Empty,
     /// Too long.
-    #[error("a registry's name has at most {MAX_NAME} characters")]
+    #[error("a registry name must be at most {MAX_NAME} characters")]
     TooLong,
     /// Other characters than those allowed.
-    #[error("a registry's name is made of small letters, digits, '-', '_' and '.', and begins with a letter or digit")]
+    #[error(
+        "a registry name may contain only lowercase letters, digits, '-', '_' and '.', and must start with a \
+         letter or digit"
+    )]
     Characters,
 }
 

@@ -88,13 +88,13 @@ impl Objection {
     pub fn remedy(&self) -> &'static str {
         match self {
             Objection::Older { .. } => "load the newest list",
-            Objection::Gap { .. } => "load the change lists in between and then these again, or the full list",
+            Objection::Gap { .. } => "load the missing change lists and then these again, or load the full list",
             Objection::Drops { .. } => {
-                "make sure that it is the whole list and of this registry; one of partners, litigators or wireless numbers \
-                 can be added to what is there instead (--add)"
+                "confirm that the list is complete and is for this registry; to add to a partner, litigation or \
+                 wireless list instead of replacing it, use dnc import --add"
             }
-            Objection::Grows { .. } => "make sure that it is the list of this registry",
-            Objection::Empty { .. } => "cover only the areas that the list is for",
+            Objection::Grows { .. } => "confirm that the list is for this registry",
+            Objection::Empty { .. } => "cover only the area codes that the list is for",
             Objection::Unjudged => "load the list again",
         }
     }
@@ -105,16 +105,21 @@ impl fmt::Display for Objection {
         let place = Named(self.areas());
         match self {
             Objection::Older { list, known, .. } => {
-                write!(f, "{place}: the list is of {list}, and what answers now is newer, of {known}")
+                write!(f, "{place}: the list is dated {list}, but the active version has data through {known}")
             }
             Objection::Gap { known, first, .. } => write!(
                 f,
-                "{place}: changes may be missing, for the last that is known is of {known}, and the first of these of {first}"
+                "{place}: a change list may be missing, because the active version has data through {known} and \
+                 these changes start on {first}"
             ),
-            Objection::Drops { before, dropped, .. } => write!(f, "{place}: {dropped} of {before} numbers go"),
-            Objection::Grows { before, after, .. } => write!(f, "{place}: from {before} to {after} numbers"),
-            Objection::Empty { .. } => write!(f, "{place}: covered without one number"),
-            Objection::Unjudged => f.write_str("it was loaded by a release that did not look at which numbers go"),
+            Objection::Drops { before, dropped, .. } => write!(f, "{place}: removes {dropped} of {before} numbers"),
+            Objection::Grows { before, after, .. } => write!(f, "{place}: grows from {before} to {after} numbers"),
+            Objection::Empty { .. } => {
+                write!(f, "{place}: the list has no numbers there, so every number would be CLEAR")
+            }
+            Objection::Unjudged => {
+                f.write_str("the version was loaded by an older release without the current safety checks")
+            }
         }
     }
 }
@@ -126,10 +131,10 @@ impl fmt::Display for Named<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
             [] => f.write_str("the whole registry"),
-            [area] => write!(f, "area {area}"),
+            [area] => write!(f, "area code {area}"),
             areas => {
                 let named: Vec<String> = areas.iter().take(NAMED).map(Area::to_string).collect();
-                write!(f, "areas {}", named.join(", "))?;
+                write!(f, "area codes {}", named.join(", "))?;
                 match areas.len().saturating_sub(NAMED) {
                     0 => Ok(()),
                     more => write!(f, " and {more} more"),
@@ -150,10 +155,10 @@ mod tests {
         let areas: Vec<Area> = (201..213).map(|code| Area::nanp(code).expect("an area code")).collect();
         let (list, known) = (date(2026, 11, 1), date(2026, 11, 9));
         let older = |areas: &[Area]| Objection::Older { areas: areas.to_vec(), list, known }.to_string();
-        assert!(older(&areas[..1]).starts_with("area 201: the list is of 2026-11-01"));
-        assert!(older(&areas).starts_with("areas 201, 202") && older(&areas).contains("210 and 2 more"));
+        assert!(older(&areas[..1]).starts_with("area code 201: the list is dated 2026-11-01"));
+        assert!(older(&areas).starts_with("area codes 201, 202") && older(&areas).contains("210 and 2 more"));
         assert!(older(&[]).starts_with("the whole registry"));
         let drops = Objection::Drops { area: None, before: 20, after: 20, dropped: 19 };
-        assert_eq!(drops.to_string(), "the whole registry: 19 of 20 numbers go");
+        assert_eq!(drops.to_string(), "the whole registry: removes 19 of 20 numbers");
     }
 }

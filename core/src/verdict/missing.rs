@@ -222,29 +222,35 @@ impl Missing {
             Fault::NoRegistry => {
                 let kind = self.kind;
                 return format!(
-                    "create it and load its list: dnc registry create NAME --type {kind} --jurisdiction CODE"
+                    "create one and load its list: dnc registry create NAME --type {kind} --jurisdiction CODE"
                 );
             }
             Fault::NotHeld => {
-                return format!("if the tenant may use the list: dnc tenant update TENANT --holds {name}=AREA");
+                return format!(
+                    "if the tenant may use the list, subscribe: dnc tenant update TENANT --holds {name}=AREA"
+                );
             }
             Fault::Undecided => {
                 return format!(
-                    "subscribe with dnc tenant update TENANT --holds {name}=all, or do without it: dnc tenant update TENANT --declines {name}"
+                    "subscribe with dnc tenant update TENANT --holds {name}=all, or decline it: dnc tenant update \
+                     TENANT --declines {name}"
                 );
             }
             Fault::Future { .. } => {
-                format!("load it again with the right date: dnc import --registry {name} --force FILE")
+                format!("load the list again with the correct date: dnc import --registry {name} --force FILE")
             }
-            Fault::NoPlace => return format!("say it: dnc registry update {name} --jurisdiction CODE"),
+            Fault::NoPlace => return format!("set its jurisdiction: dnc registry update {name} --jurisdiction CODE"),
             Fault::Disabled => format!("enable it: dnc registry update {name} --enabled true"),
-            Fault::NeverLoaded | Fault::NotCovered => format!("load one: dnc import --registry {name} FILE"),
-            Fault::Stale { .. } => format!("load a newer one: dnc import --registry {name} FILE"),
+            Fault::NeverLoaded | Fault::NotCovered => format!("load a list: dnc import --registry {name} FILE"),
+            Fault::Stale { .. } => format!("load a newer list: dnc import --registry {name} FILE"),
         };
         if self.required {
             return act;
         }
-        format!("{act}; or, if it is not needed there: dnc registry update {name} --waive AREA --because REASON")
+        format!(
+            "{act}; or, if you do not need it there, waive it: dnc registry update {name} --waive AREA --because \
+             REASON"
+        )
     }
 }
 
@@ -253,19 +259,21 @@ impl fmt::Display for Missing {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let name = self.registry.as_deref().unwrap_or_default();
         match self.fault {
-            Fault::NoRegistry => write!(f, "there is no {} registry of the number's country", self.kind),
-            Fault::NotHeld => write!(f, "the tenant does not hold registry {name} for the number's area"),
+            Fault::NoRegistry => write!(f, "there is no {} registry for the number's country", self.kind),
+            Fault::NotHeld => write!(f, "the tenant is not subscribed to registry {name} for this area code"),
             Fault::Undecided => {
                 write!(f, "the number is on registry {name}, which the tenant has neither subscribed to nor declined")
             }
-            Fault::Future { list_date } => write!(f, "the list of registry {name} is dated in the future, {list_date}"),
-            Fault::NoPlace => write!(f, "registry {name} does not say which country its list is of"),
-            Fault::Disabled => write!(f, "registry {name} must cover the number, and is disabled"),
-            Fault::NeverLoaded => write!(f, "registry {name} must cover the number, and never had a list"),
-            Fault::NotCovered => write!(f, "registry {name} must cover the number, and has no list of its area"),
+            Fault::Future { list_date } => {
+                write!(f, "the list in registry {name} is dated in the future ({list_date})")
+            }
+            Fault::NoPlace => write!(f, "registry {name} has no valid jurisdiction"),
+            Fault::Disabled => write!(f, "registry {name} must cover the number, but is disabled"),
+            Fault::NeverLoaded => write!(f, "registry {name} must cover the number, but no list has been loaded"),
+            Fault::NotCovered => write!(f, "registry {name} must cover the number, but has no list for this area code"),
             Fault::Stale { list_date, days } => {
                 let s = if days == 1 { "" } else { "s" };
-                write!(f, "the list of registry {name} is of {list_date}, {days} day{s} too old")
+                write!(f, "the list in registry {name} is dated {list_date} and expired {days} day{s} ago")
             }
         }
     }

@@ -314,7 +314,7 @@ fn what_is_missing_says_what_to_do() {
     desk.create("tx", RegistryKind::State, "TX");
     desk.load("tx", &["214"], OLD);
     let missing = &desk.ask(DALLAS).missing[0];
-    assert_eq!(missing.to_string(), "the list of registry tx is of 2027-02-20, 8 days too old");
+    assert_eq!(missing.to_string(), "the list in registry tx is dated 2027-02-20 and expired 8 days ago");
     let remedy = missing.remedy();
     assert!(remedy.contains("dnc import --registry tx FILE") && remedy.contains("dnc registry update tx --waive"));
     assert!(desk.ask(LONDON).missing[0].remedy().contains("--type federal"));

@@ -59,18 +59,18 @@ impl Catalog {
             return Err(Refusal::PlanUnderWay);
         }
         if moves.is_empty() || moves.len() > MAX_MOVES || purpose.why.len() > MAX_WHY {
-            return Err(Refusal::BadPlan("it has no moves, or too many, or too long a reason".into()));
+            return Err(Refusal::BadPlan("it has no moves or too many, or its reason is too long".into()));
         }
         // Later moves of a shard begin where the earlier ones end.
         let (mut map, mut vacant) = (self.shard_map.clone(), self.recoveries.vacant.clone());
         for step in &moves {
             let to = self.nodes.get(&step.to).filter(|node| node.is_reachable());
             if to.is_none() || self.duty(step.to) != Duty::Serving {
-                return Err(Refusal::BadPlan(format!("node {} takes no replicas", step.to)));
+                return Err(Refusal::BadPlan(format!("node {} cannot accept replicas", step.to)));
             }
             if !replace(&mut map, &mut vacant, step) {
                 let Move { shard, to, from } = step;
-                let why = format!("shard {shard} has no replica on node {from}, or has one on node {to}");
+                let why = format!("shard {shard} has no replica on node {from}, or already has one on node {to}");
                 return Err(Refusal::BadPlan(why));
             }
         }
@@ -84,7 +84,7 @@ impl Catalog {
             return self.done();
         }
         if !replace(&mut self.shard_map, &mut self.recoveries.vacant, &step) {
-            return Err(Refusal::BadPlan(format!("shard {} is not as the move needs it", step.shard)));
+            return Err(Refusal::BadPlan(format!("the replicas of shard {} do not match the move", step.shard)));
         }
         self.moves.moved.insert(step.shard);
         self.end_move(&step, true, now_ms);
@@ -99,7 +99,7 @@ impl Catalog {
             return self.done();
         }
         if !self.moves.plan.as_ref().is_some_and(|plan| plan.cancelled) {
-            return Err(Refusal::BadPlan("the plan is not cancelled".into()));
+            return Err(Refusal::BadPlan("the plan has not been canceled".into()));
         }
         self.end_move(&step, false, now_ms);
         self.bump();

@@ -28,7 +28,7 @@ impl Catalog {
         }
         let distinct: BTreeSet<ShardId> = shards.iter().map(|survivor| survivor.shard).collect();
         if why.len() > MAX_REASON || shards.is_empty() || distinct.len() < shards.len() {
-            return Err(bad("it names no shard, or one twice, or has too long a reason"));
+            return Err(bad("the request has no shards or a duplicate shard, or its reason is too long"));
         }
         shards.iter().try_for_each(|survivor| self.may_go_on(survivor, &lost))?;
 
@@ -57,14 +57,14 @@ impl Catalog {
         let hosts = self.hosts(shard);
         let replicas = self.shard_map.replicas(shard).len();
         if generation != self.generation(shard) {
-            return Err(bad(&format!("shard {shard} was recovered meanwhile; look again")));
+            return Err(bad(&format!("shard {shard} was recovered in the meantime; check its status again")));
         }
         let has_left = matches!(self.moves.repairs.get(&node), Some(Repair::Granted | Repair::Succeeded(_)));
         if !hosts.contains(&node) || lost.contains(&node) || has_left || self.duty(node) == Duty::Lost {
-            return Err(bad(&format!("shard {shard} has no replica on node {node} that could go on")));
+            return Err(bad(&format!("shard {shard} has no usable replica on node {node}")));
         }
         if hosts.iter().filter(|host| lost.contains(host)).count() < replicas - replicas / 2 {
-            return Err(bad(&format!("shard {shard} has a majority without the nodes that are lost")));
+            return Err(bad(&format!("shard {shard} still has a quorum without the lost nodes")));
         }
         Ok(())
     }

@@ -48,8 +48,8 @@ impl Catalog {
         let fresh = self.tenants.len() == 1 && self.tenants.values().all(|t| t.edition == 1 && own(&t.terms));
         match () {
             () if self.next.version > 0 => Some("lists were loaded into it"),
-            () if !self.registries.values().all(as_founded) => Some("its registries were changed, or others added"),
-            () if !fresh => Some("its tenants were changed"),
+            () if !self.registries.values().all(as_founded) => Some("registries were changed or added"),
+            () if !fresh => Some("tenants were changed or added"),
             () if !self.rules.is_empty() => Some("it has rules"),
             () => None,
         }
@@ -86,7 +86,7 @@ impl Catalog {
             RestorePart::Registry(registry) => {
                 let id = registry.id;
                 if !stands_alone(&registry) {
-                    return Err(Refusal::BadRestore(format!("registry {} has other versions", registry.name)));
+                    return Err(Refusal::BadRestore(format!("registry {} has inconsistent versions", registry.name)));
                 }
                 let changed = restoring.registries.get(&id) != Some(&*registry);
                 restoring.registries.insert(id, *registry);
@@ -100,7 +100,7 @@ impl Catalog {
             }
         };
         if count > max {
-            return Err(Refusal::BadRestore("it has more of something than a catalog holds".into()));
+            return Err(Refusal::BadRestore("it exceeds the limit on registries, tenants or rules".into()));
         }
         if changed {
             self.bump();
@@ -120,7 +120,7 @@ impl Catalog {
             registry.id.0 <= next.registry && registry.versions.keys().all(|version| version.0 <= next.version)
         }) && restoring.tenants.keys().all(|tenant| tenant.0 <= next.tenant);
         if !given || !restoring.tenants.contains_key(&DEFAULT_TENANT_ID) {
-            return Err(Refusal::BadRestore("its ids are not those that were given".into()));
+            return Err(Refusal::BadRestore("its IDs are inconsistent".into()));
         }
         let Some(restoring) = self.restoring.take() else {
             return Err(Refusal::NoRestore);

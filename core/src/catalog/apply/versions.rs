@@ -21,7 +21,7 @@ impl Catalog {
         }
         let staging = registry.versions.values().filter(|v| v.state == VersionState::Staging).count();
         if staging >= MAX_STAGING {
-            return Err(Refusal::Full("versions in the making".into()));
+            return Err(Refusal::Full("unfinished versions of this registry".into()));
         }
         let parent = registry.active;
         let ancestry = parent.and_then(|active| registry.versions.get(&active)).map_or_else(Vec::new, Version::line);
