@@ -44,13 +44,13 @@ pub struct Schedule {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadSchedule {
     /// Not five fields of cron.
-    #[error("a schedule is five fields of cron: minute, hour, day of month, month, day of week")]
+    #[error("a schedule must have 5 cron fields: minute, hour, day of month, month, day of week")]
     Cron,
     /// No such time zone.
-    #[error("no such time zone: it is named as the IANA does, such as America/New_York")]
+    #[error("unknown time zone: use an IANA name, such as America/New_York")]
     Zone,
     /// A time that never comes.
-    #[error("this time never comes")]
+    #[error("this schedule never runs")]
     Never,
 }
 

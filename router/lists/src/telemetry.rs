@@ -35,10 +35,10 @@ pub fn describe() {
     metrics::describe_counter!("dnc_imports_total", "imports, by outcome");
     metrics::describe_counter!("dnc_import_numbers_total", "numbers read from list files");
     metrics::describe_counter!("dnc_syncs_total", "syncs that this router ran, by outcome");
-    metrics::describe_counter!("dnc_source_rate_limited_total", "answers of sources of lists that too much was asked");
-    metrics::describe_gauge!("dnc_registry_list_age_days", "age of the oldest list that a registry answers from, days");
+    metrics::describe_counter!("dnc_source_rate_limited_total", "rate-limit responses from list sources");
+    metrics::describe_gauge!("dnc_registry_list_age_days", "age of the oldest active list in a registry, in days");
     metrics::describe_gauge!(
         "dnc_registry_stale_in_days",
-        "days for which a registry's oldest list can be answered from; a warning from 5 on, too old below 0"
+        "days until a registry's oldest list expires; a warning is logged at 5 or fewer, and below 0 it has expired"
     );
 }

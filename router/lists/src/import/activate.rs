@@ -23,7 +23,7 @@ use super::{Imports, REGISTRY_WAIT};
 /// How often an activation is proposed whose answer does not come.
 const ACTIVATE_ATTEMPTS: usize = 3;
 /// What the history says of it.
-const BY_REQUEST: &str = "made active by request";
+const BY_REQUEST: &str = "activated manually";
 
 /// A version was made active.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -106,12 +106,12 @@ impl Imports {
         let target = match from {
             Some(from) if from != active && parent(from) == Some(active) => active,
             Some(from) if from != active => {
-                return Err(Error::NoWayBack("another version is active than the one to go back from"));
+                return Err(Error::NoWayBack("the version to roll back from is not the active version"));
             }
-            _ => parent(active).ok_or(Error::NoWayBack("the active version was made from none"))?,
+            _ => parent(active).ok_or(Error::NoWayBack("the active version has no previous version"))?,
         };
         let content = registry.versions.get(&target).and_then(|version| version.content());
-        let content = content.ok_or(Error::NoWayBack("the version before is not kept any more"))?;
+        let content = content.ok_or(Error::NoWayBack("the previous version is no longer kept"))?;
         self.change_over(&registry, target, content, BY_REQUEST).await
     }
 
@@ -142,7 +142,7 @@ impl Imports {
         }
         let revision = self.propose_activation(registry, version).await?;
         let told = tell(&self.cluster, version, revision).await;
-        info!(registry = registry.name, %version, "version made active by request");
+        info!(registry = registry.name, %version, "version activated manually");
         let record = SyncRecord { version: Some(version), ..job.ended(Outcome::Done, said) };
         record::keep(&self.cluster, registry.id, record).await;
         self.pruning.notify_one();
@@ -171,7 +171,7 @@ impl Imports {
                 Ok(Decision::Refused(why)) => return Err(Error::Refused(why)),
                 Ok(_) => return Err(Error::Unexpected),
                 Err(ProposeError::Rejected(_)) => return Err(Error::NoDecision),
-                Err(error) => warn!(%version, %error, "activate a version"),
+                Err(error) => warn!(%version, %error, "failed to activate version"),
             }
         }
         Err(Error::ActivationUnknown(version))

@@ -33,7 +33,7 @@ pub enum Error {
     #[error("{}; nothing was changed", chain(.0))]
     List(#[from] ListFileError),
     /// Full lists and change lists in one load.
-    #[error("{0}: full lists and change lists are not loaded together; nothing was changed")]
+    #[error("{0}: full lists and change lists must be imported separately; nothing was changed")]
     MixedKinds(String),
     /// Changes whose order is not known.
     #[error("{0}; nothing was changed")]
@@ -46,8 +46,8 @@ pub enum Error {
     DoesNotFit(String),
     /// A version that waits until somebody says that it is right.
     #[error(
-        "version {version} of {registry} is complete and does not answer checks: {}; nothing was changed. {}; or activate it by \
-         force if it is right",
+        "version {version} of {registry} is held because it failed a safety check: {}; nothing was changed. {}; \
+         or, if the list is correct, force its activation",
         listed(.objections),
         remedies(.objections)
     )]
@@ -60,7 +60,7 @@ pub enum Error {
         objections: Vec<Objection>,
     },
     /// A version that was never active, and was made from one that is not active any more.
-    #[error("version {0} was made from a version that does not answer checks any more; load it again")]
+    #[error("version {0} is based on a version that is no longer active; import the list again")]
     Outdated(VersionId),
     /// There is nothing to go back to.
     #[error("{0}; nothing was changed")]
@@ -69,46 +69,46 @@ pub enum Error {
     #[error("there is no registry of this name")]
     UnknownRegistry,
     /// A registry whose entries change one by one.
-    #[error("a registry of type {0} changes entry by entry, lists are not loaded into it")]
+    #[error("cannot import a list into a registry of type {0}; add opt-outs with `dnc suppress bulk-add` instead")]
     LiveRegistry(RegistryKind),
     /// As many imports as may run are running.
-    #[error("{max} imports are running, and no more are taken at a time; try again later")]
+    #[error("too many imports are running (limit: {max}); try again later")]
     TooMany {
         /// How many may run.
         max: usize,
     },
     /// This router does not know the cluster yet.
-    #[error("this router does not know the cluster yet; nothing was changed")]
+    #[error("this router is not connected to the cluster yet; nothing was changed, try again shortly")]
     NotReady,
     /// The caller's stream ended with an error.
-    #[error("the files did not arrive: {0}; nothing was changed")]
+    #[error("the upload failed: {0}; nothing was changed")]
     NotReceived(String),
     /// The caller was silent for too long.
-    #[error("nothing arrived for {0} seconds; nothing was changed")]
+    #[error("the upload timed out after {0} seconds without data; nothing was changed")]
     Silent(u64),
     /// The caller left.
-    #[error("the caller left; nothing was changed")]
+    #[error("the client disconnected; nothing was changed")]
     CallerLeft,
     /// The router stops.
-    #[error("this router stops; nothing was changed, load it again")]
+    #[error("this router is shutting down; nothing was changed, try again")]
     Stopping,
     /// The time is up.
-    #[error("the import took too long; nothing was changed")]
+    #[error("the import timed out; nothing was changed")]
     TooSlow,
     /// The files cannot be kept on this machine.
-    #[error("keep the files: {0}; nothing was changed")]
+    #[error("cannot write the upload to the router's spool directory: {0}; nothing was changed")]
     Spool(#[from] std::io::Error),
     /// The meta group did not answer before anything was begun.
-    #[error("the meta group did not answer; nothing was changed, load it again")]
+    #[error("the meta group did not respond; nothing was changed, try again")]
     NoDecision,
     /// The meta group refused.
     #[error("{0}; nothing was changed")]
     Refused(Refusal),
     /// A shard did not take its part.
-    #[error("{}; nothing was changed, load it again", unstaged(.0))]
+    #[error("{}; nothing was changed, try again", unstaged(.0))]
     Write(#[from] WriteError),
     /// A shard refused its part.
-    #[error("shard {shard} refused its part: {why}; nothing was changed")]
+    #[error("shard {shard} rejected its part of the list: {why}; nothing was changed")]
     ShardRefused {
         /// The shard.
         shard: ShardId,
@@ -116,18 +116,18 @@ pub enum Error {
         why: ShardRefusal,
     },
     /// Replicas did not become ready.
-    #[error("{0}; nothing was changed, load it again")]
+    #[error("{0}; nothing was changed, try again")]
     NotVerified(String),
     /// It is not known whether the version became active.
     #[error(
-        "it is not known whether version {0} became active, the meta group does not answer; \
-         list the registries to see, and load it again if it did not"
+        "version {0} may or may not be active, because the meta group did not respond; check with `dnc registry \
+         list`, and try again if it is not"
     )]
     ActivationUnknown(VersionId),
     /// The version is active, but it is not sure that every router and node knows.
     #[error(
-        "version {version} is active from revision {revision} on, but not every shard could be told in time: {why}; \
-         a router cut off from the others could still answer from the version before"
+        "version {version} is active as of revision {revision}, but not all shards were notified in time: {why}; \
+         a router that is disconnected from the cluster may still use the previous version"
     )]
     NotTold {
         /// The version.
@@ -138,7 +138,7 @@ pub enum Error {
         why: String,
     },
     /// The shards hold another number of numbers than the lists make.
-    #[error("the shards hold {found} numbers where {expected} were loaded; nothing was changed")]
+    #[error("the shards contain {found} numbers, but {expected} were loaded; nothing was changed")]
     WrongSum {
         /// What the shards hold together.
         found: u64,
@@ -146,7 +146,7 @@ pub enum Error {
         expected: u64,
     },
     /// A reply that cannot be.
-    #[error("the cluster gave an unexpected answer; nothing was changed")]
+    #[error("unexpected response from the cluster; nothing was changed")]
     Unexpected,
 }
 
@@ -240,7 +240,7 @@ impl Failure for Error {
 /// Why a part was not staged. That it may have been after all is nothing to the caller: its version never answers checks.
 fn unstaged(why: &WriteError) -> String {
     match why {
-        WriteError::Unknown(shard) => format!("shard {shard} did not answer in time"),
+        WriteError::Unknown(shard) => format!("shard {shard} did not respond in time"),
         why => why.to_string(),
     }
 }
@@ -287,6 +287,6 @@ mod tests {
     #[test]
     fn a_part_that_may_have_been_staged_is_an_import_that_changed_nothing() {
         let said = Error::from(WriteError::Unknown(ShardId(3))).to_string();
-        assert_eq!(said, "shard 3 did not answer in time; nothing was changed, load it again");
+        assert_eq!(said, "shard 3 did not respond in time; nothing was changed, try again");
     }
 }

@@ -172,7 +172,8 @@ impl Imports {
         };
         if asked.add && !registry.kind.takes_additions() {
             return Err(Error::DoesNotFit(format!(
-                "a list of a registry of type {} is all that it covers: it replaces what is there, and is not added to it",
+                "cannot add to a registry of type {}: its lists always replace the area codes that they cover; \
+                 import the full list or a change list",
                 registry.kind
             )));
         }
@@ -233,10 +234,10 @@ impl Imports {
             let new = additions::numbers(blocks).filter(|number| !read.additions.contains_key(number));
             let new: BTreeSet<_> = new.take(additions::MAX + 1).collect();
             let obstacle = if !self.cluster.reaches_level(TENANT_ISOLATION).await {
-                "the cluster's upgrade is not finished".to_owned()
+                "the cluster upgrade is not finalized".to_owned()
             } else if read.additions.len() + new.len() > additions::MAX {
                 format!(
-                    "a registry keeps at most {} additions; load these into a litigation registry of their own",
+                    "a registry keeps at most {} additions; load these numbers into a separate litigation registry",
                     additions::MAX
                 )
             } else {
@@ -344,14 +345,14 @@ impl Read {
     fn notes(&self, passed_over: u64, silent: &[Area], unconfirmed: &BTreeSet<Area>) -> Vec<String> {
         let late = (passed_over > 0).then(|| {
             format!(
-                "{passed_over} deletions are no later than what answered checks before, and were passed over: their numbers stay as \
-                 they were"
+                "{passed_over} deletions were skipped because they are not newer than the active version; those \
+                 numbers are unchanged"
             )
         });
         let confirmed: Vec<String> =
             silent.iter().filter(|area| !unconfirmed.contains(area)).map(Area::to_string).collect();
         let silent = (!confirmed.is_empty()).then(|| {
-            format!("the list has no number in {}, so every number there is clear by it", confirmed.join(", "))
+            format!("the list has no numbers in {}, so it treats every number there as CLEAR", confirmed.join(", "))
         });
         self.notes.iter().cloned().chain(late).chain(silent).collect()
     }

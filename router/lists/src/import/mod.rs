@@ -161,7 +161,7 @@ impl Imports {
             let registry = self.loadable(&asked.registry).await?;
             let asked = asked.within(&registry)?;
             if files.is_empty() {
-                return Err(Error::Protocol("an import has at least one file"));
+                return Err(Error::Protocol("an import needs at least one file"));
             }
             let load = Uuid::now_v7().as_u128();
             self.load(Load { asked, registry, files, progress: &progress, load, started, is_sync: true }).await
@@ -206,7 +206,10 @@ impl Imports {
     async fn loadable(&self, name: &str) -> Result<Registry, Error> {
         let registry = self.registry(name).await?;
         if !registry.settings.enabled {
-            return Err(Error::DoesNotFit("this registry is disabled, nothing is loaded into it".into()));
+            return Err(Error::DoesNotFit(
+                "this registry is disabled; enable it before you import (dnc registry update NAME --enabled true)"
+                    .into(),
+            ));
         }
         Ok(registry)
     }
@@ -271,7 +274,7 @@ impl Imports {
                 telemetry::import(why.word(), progress.numbers());
                 // It names files, and people name files after numbers.
                 let error = masked(&why.to_string(), log_key(&self.cluster.known().catalog)).into_owned();
-                warn!(error, "import a list");
+                warn!(error, "import failed");
             }
         }
     }

@@ -112,7 +112,11 @@ pub fn describe(outside: &BTreeSet<Area>) -> String {
         0 => String::new(),
         more => format!(" and {more} more"),
     };
-    format!("the files hold numbers outside of what they are said to cover: in area {}{more}", named.join(", "))
+    format!(
+        "the files contain numbers outside their declared coverage, in area code {}{more}; correct the coverage \
+         or remove those numbers",
+        named.join(", ")
+    )
 }
 
 #[cfg(test)]

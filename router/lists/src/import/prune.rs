@@ -44,16 +44,16 @@ pub enum Error {
     #[error(transparent)]
     Write(#[from] WriteError),
     /// A shard refused its part.
-    #[error("shard {0} refused: {1}")]
+    #[error("shard {0} rejected the request: {1}")]
     Refused(ShardId, ShardRefusal),
     /// The meta group refused.
     #[error("{0}")]
     NotForgotten(Refusal),
     /// The meta group did not answer.
-    #[error("the meta group did not answer")]
+    #[error("the meta group did not respond")]
     NoDecision,
     /// A reply that cannot be.
-    #[error("unexpected answer")]
+    #[error("unexpected response")]
     Unexpected,
 }
 
@@ -75,8 +75,10 @@ pub async fn keep_pruning(cluster: SharedCluster, wake: Arc<Notify>, stop: Cance
             for registry in registries {
                 match prune(&cluster, registry).await {
                     Ok(Pruned { blocks: 0, versions: 0 }) => {}
-                    Ok(pruned) => info!(%registry, blocks = pruned.blocks, versions = pruned.versions, "pruned"),
-                    Err(error) => warn!(%registry, %error, "prune"),
+                    Ok(pruned) => {
+                        info!(%registry, blocks = pruned.blocks, versions = pruned.versions, "pruned old versions")
+                    }
+                    Err(error) => warn!(%registry, %error, "failed to prune old versions"),
                 }
             }
         }

@@ -65,7 +65,7 @@ pub struct ReadFile {
 
 /// Somebody said stop.
 #[derive(Debug, thiserror::Error)]
-#[error("the import was given up")]
+#[error("the import was aborted")]
 struct GivenUp;
 
 /// Tells the thread to stop when the future that waits for it is dropped.

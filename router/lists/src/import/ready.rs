@@ -62,11 +62,11 @@ pub async fn wait(
             Standing::Ready => return Ok(()),
             Standing::Differs { shard, node } => {
                 return Err(Error::NotVerified(format!(
-                    "the replica of shard {shard} on node {node} differs from what was sealed"
+                    "the replica of shard {shard} on node {node} does not match the version's checksum"
                 )));
             }
             Standing::OtherSum => {
-                return Err(Error::NotVerified("the shards hold something else than what was sealed".into()));
+                return Err(Error::NotVerified("the shards do not match the version's checksum".into()));
             }
             Standing::Waiting(why) if Instant::now() + pause >= deadline => {
                 return Err(Error::NotVerified(why));
@@ -79,7 +79,7 @@ pub async fn wait(
 fn standing(map: &ShardMap, expected: Expected<'_>, statuses: &[NodeVersionStatus]) -> Standing {
     let live: BTreeMap<NodeId, _> =
         statuses.iter().filter_map(|status| Some((status.node, status.result.as_ref().ok()?))).collect();
-    let mut waiting = (map.shards() == 0).then(|| "the shards are not placed yet".to_owned());
+    let mut waiting = (map.shards() == 0).then(|| "the shards are not assigned to nodes yet".to_owned());
     let mut sum = Seal { checksum: 0, numbers: 0 };
     for shard in (0..map.shards()).map(ShardId) {
         let voters = map.replicas(shard);
@@ -104,7 +104,7 @@ fn standing(map: &ShardMap, expected: Expected<'_>, statuses: &[NodeVersionStatu
             }
         }
         if alive * 2 <= voters.len() {
-            waiting.get_or_insert_with(|| format!("shard {shard} has no live majority"));
+            waiting.get_or_insert_with(|| format!("shard {shard} has no quorum"));
         }
         if let Some(seal) = seal {
             sum.checksum = sum.checksum.wrapping_add(seal.checksum);
@@ -113,7 +113,7 @@ fn standing(map: &ShardMap, expected: Expected<'_>, statuses: &[NodeVersionStatu
     }
     match expected {
         Expected::Seals(seals) if seals.len() < map.shards() as usize => {
-            Standing::Waiting(waiting.unwrap_or_else(|| "not every shard is sealed".into()))
+            Standing::Waiting(waiting.unwrap_or_else(|| "the version is not complete on every shard".into()))
         }
         Expected::Together { checksum, numbers } if waiting.is_none() && sum != (Seal { checksum, numbers }) => {
             Standing::OtherSum

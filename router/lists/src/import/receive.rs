@@ -45,7 +45,7 @@ impl<S: Stream<Item = Result<v1::ImportRequest, Status>> + Unpin> Receiver<S> {
     pub async fn header(&mut self) -> Result<v1::ImportHeader, Error> {
         match self.next().await? {
             Some(Part::Header(header)) => Ok(header),
-            _ => Err(Error::Protocol("an import begins with a header")),
+            _ => Err(Error::Protocol("an import must start with a header")),
         }
     }
 
@@ -57,21 +57,23 @@ impl<S: Stream<Item = Result<v1::ImportRequest, Status>> + Unpin> Receiver<S> {
         let mut bytes = 0;
         while let Some(part) = self.next().await? {
             match part {
-                Part::Header(_) => return Err(Error::Protocol("an import has one header")),
+                Part::Header(_) => return Err(Error::Protocol("an import must have only one header")),
                 Part::File(file) => {
                     if let Some((name, spool)) = current.take() {
                         received.push(spool.finish(name)?);
                     }
                     if received.len() == self.max_files {
                         let max = self.max_files;
-                        return Err(Error::TooLarge(format!("an import has at most {max} files")));
+                        return Err(Error::TooLarge(format!(
+                            "an import can have at most {max} files; import fewer at a time"
+                        )));
                     }
                     check_name(&file.name)?;
                     current = Some((file.name, Spool::create(&self.spool_dir)?));
                 }
                 Part::Chunk(chunk) => {
                     let Some((name, spool)) = current.take() else {
-                        return Err(Error::Protocol("a file's name comes before its bytes"));
+                        return Err(Error::Protocol("a file's name must be sent before its data"));
                     };
                     if chunk.len() > MAX_CHUNK_BYTES {
                         let detail = format!("larger than {MAX_CHUNK_BYTES} bytes");
@@ -81,7 +83,7 @@ impl<S: Stream<Item = Result<v1::ImportRequest, Status>> + Unpin> Receiver<S> {
                     if bytes > self.max_bytes {
                         let max = self.max_bytes;
                         return Err(Error::TooLarge(format!(
-                            "the files of an import have at most {max} bytes together"
+                            "the files exceed the import limit of {max} bytes in total"
                         )));
                     }
                     current = Some((name, spool.write(chunk).await?));
@@ -94,10 +96,10 @@ impl<S: Stream<Item = Result<v1::ImportRequest, Status>> + Unpin> Receiver<S> {
         }
         if total_bytes > 0 && bytes != total_bytes {
             // A list that is cut off would make numbers clear that it lists.
-            return Err(Error::NotReceived(format!("{bytes} bytes came, and the header says {total_bytes}")));
+            return Err(Error::NotReceived(format!("received {bytes} bytes, but expected {total_bytes}")));
         }
         if received.is_empty() {
-            return Err(Error::Protocol("an import has at least one file"));
+            return Err(Error::Protocol("an import needs at least one file"));
         }
         Ok(received)
     }
@@ -109,7 +111,7 @@ impl<S: Stream<Item = Result<v1::ImportRequest, Status>> + Unpin> Receiver<S> {
             Some(Err(why)) => Err(Error::NotReceived(why.message().to_owned())),
             Some(Ok(request)) => match request.part {
                 Some(part) => Ok(Some(part)),
-                None => Err(Error::Protocol("a part of an import is empty")),
+                None => Err(Error::Protocol("the import stream contains an empty message")),
             },
         }
     }
@@ -119,10 +121,10 @@ impl<S: Stream<Item = Result<v1::ImportRequest, Status>> + Unpin> Receiver<S> {
 fn check_name(name: &str) -> Result<(), Invalid> {
     Invalid::require("name", name, MAX_FILE_NAME)?;
     if name.contains(['/', '\\']) {
-        return Err(Invalid::new("name", "a file's name has no folders"));
+        return Err(Invalid::new("name", "a file name must not contain a directory"));
     }
     if name.chars().any(char::is_control) {
-        return Err(Invalid::new("name", "a file's name has no control characters"));
+        return Err(Invalid::new("name", "a file name must not contain control characters"));
     }
     Ok(())
 }

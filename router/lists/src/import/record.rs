@@ -60,7 +60,7 @@ pub fn forced(result: &v1::ImportResult) -> String {
 pub async fn keep(cluster: &SharedCluster, registry: RegistryId, record: SyncRecord) {
     let change = Change::EndSync { registry, record, next_ms: None };
     if let Err(error) = cluster.propose(&change, LIMIT).await {
-        warn!(%registry, %error, "record what came of a load");
+        warn!(%registry, %error, "failed to record import result");
     }
 }
 

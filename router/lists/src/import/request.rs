@@ -129,7 +129,7 @@ impl Overrides {
             text => Some(mapping("mapping", text)?),
         };
         if mapping.is_some() && format.is_some_and(|format| format != Format::Mapped) {
-            return Err(Invalid::new("format", "a mapping goes with the format mapped, and with no other"));
+            return Err(Invalid::new("format", "must be `mapped` when a mapping is given"));
         }
         let out_of_range = |field| move |_| Invalid::new(field, "out of range");
         let country = u16::try_from(header.default_country).map_err(out_of_range("default_country"))?;
@@ -148,8 +148,8 @@ impl Overrides {
 pub fn mapping(field: &'static str, json: &str) -> Result<dnc_files::Mapping, Invalid> {
     Invalid::limit(field, json, MAX_MAPPING)?;
     let mapping: dnc_files::Mapping =
-        serde_json::from_str(json).map_err(|why| Invalid::new(field, format!("its mapping cannot be read: {why}")))?;
-    mapping.check().map_err(|why| Invalid::new(field, format!("its mapping cannot be used: {why}")))?;
+        serde_json::from_str(json).map_err(|why| Invalid::new(field, format!("cannot parse the mapping: {why}")))?;
+    mapping.check().map_err(|why| Invalid::new(field, format!("invalid mapping: {why}")))?;
     Ok(mapping)
 }
 

@@ -27,7 +27,8 @@ use super::error::Error;
 use super::read::{Entries, Lists, ReadFile};
 
 /// The note for files that do not say what they cover.
-pub const COVERS_EVERYTHING: &str = "nothing says which areas the files cover: they count as all there is";
+pub const COVERS_EVERYTHING: &str =
+    "no coverage was specified, so the files are treated as the complete list for all area codes";
 /// Areas that a note names.
 const NAMED: usize = 5;
 /// Longest text of file names in a source, bytes.
@@ -90,13 +91,15 @@ impl Scope {
         let forgotten = declaration.covers.iter().find(|area| !areas.contains_key(area));
         if let Some(area) = forgotten.filter(|_| !covers_used) {
             return Err(Error::Coverage(format!(
-                "area {area} is to be covered, but every file says which areas it covers, and it is none of them"
+                "area code {area} was specified as covered, but every file declares its own area codes and none \
+                 declares this one; add its file or remove it from the coverage"
             )));
         }
         if let Some(place) = declaration.jurisdiction {
             if let Some(area) = areas.keys().find(|area| place.excludes(**area)) {
                 return Err(Error::Coverage(format!(
-                    "area {area} lies outside of {place}, for which this registry speaks: load its list into a registry of its own"
+                    "area code {area} is outside this registry's jurisdiction, {place}: load its list into a \
+                     separate registry"
                 )));
             }
             if everywhere {
@@ -104,7 +107,7 @@ impl Scope {
             }
         }
         match whole {
-            None => Err(Error::Coverage("there is no list in the files".into())),
+            None => Err(Error::Coverage("the files contain no list".into())),
             Some(origin) if everywhere => Ok(Scope::Everywhere(origin)),
             Some(_) => Ok(Scope::Areas(areas)),
         }
@@ -186,8 +189,8 @@ fn elsewhere(place: Place, lists: &Lists) -> Option<String> {
     let more = if counts.len() > NAMED { ", ..." } else { "" };
     (numbers > 0).then(|| {
         format!(
-            "{numbers} of the numbers lie outside of {place} ({}{more}): they are listed, and no other number there becomes clear by \
-             this list",
+            "{numbers} of the numbers are outside {place} ({}{more}): they are listed, but this list makes no \
+             other number there CLEAR",
             named.join(", ")
         )
     })
@@ -211,7 +214,7 @@ fn speak_for_everything(
         return match partial {
             None => Ok(true),
             Some(list) => Err(Error::Coverage(format!(
-                "{}: it says itself that it covers some areas, so the files cannot be all there is",
+                "{}: the file declares specific area codes, so it cannot be imported as covering all area codes",
                 list.name
             ))),
         };
@@ -221,13 +224,15 @@ fn speak_for_everything(
     };
     if must_declare || lists.kind() == ListKind::Changes {
         return Err(Error::Coverage(format!(
-            "{}: neither its name nor its tags say which areas it covers; name them, or say that it covers everything",
+            "{}: cannot determine which area codes the file covers from its name or XML tags; specify them (dnc \
+             import --covers), or that it covers all of them (dnc import --everywhere)",
             silent.name
         )));
     }
     if let Some(partial) = partial {
         return Err(Error::Coverage(format!(
-            "{} says which areas it covers, and {} does not: name the areas, or load them one by one",
+            "{} declares its area codes, but {} does not: specify the area codes (dnc import --covers), or import \
+             the files separately",
             partial.name, silent.name
         )));
     }

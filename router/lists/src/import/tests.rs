@@ -227,7 +227,7 @@ async fn numbers_outside_of_what_the_operator_covers_are_refused() {
     let covers = v1::ImportHeader { covers: vec!["201".into()], ..header() };
     let error = run(&fake, covers, &[("list.txt", "201,5550100\n202,5550100\n")]).await.expect_err("outside");
     assert_eq!(error.kind(), Kind::Invalid);
-    assert!(error.to_string().contains("area 202"), "{error}");
+    assert!(error.to_string().contains("area code 202"), "{error}");
     assert!(nothing_changed(&fake));
 }
 

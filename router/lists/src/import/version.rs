@@ -79,7 +79,7 @@ impl StagingVersion {
         };
         loading.ancestry = ancestry;
         loading.parent = parent;
-        info!(registry = %loading.registry, version = %loading.version, "version begun");
+        info!(registry = %loading.registry, version = %loading.version, "version started");
         Ok(loading)
     }
 
@@ -130,8 +130,8 @@ impl StagingVersion {
         let change = self.discard();
         match cluster.propose(&change, PROPOSE).await {
             Ok(Decision::Done { .. }) => {}
-            Ok(decision) => warn!(version = %self.version, ?decision, "discard a version"),
-            Err(error) => warn!(version = %self.version, %error, "discard a version"),
+            Ok(decision) => warn!(version = %self.version, ?decision, "failed to discard version"),
+            Err(error) => warn!(version = %self.version, %error, "failed to discard version"),
         }
         drop_everywhere(cluster, self.registry, self.version).await;
     }
@@ -184,7 +184,7 @@ pub async fn let_go(cluster: &SharedCluster, registry: RegistryId, version: Vers
         return;
     }
     if let Err(error) = cluster.propose(&change, PROPOSE).await {
-        warn!(%version, %error, "let go of a version");
+        warn!(%version, %error, "failed to unload version");
     }
 }
 
@@ -201,7 +201,7 @@ async fn ask_for_version(
             Ok(Decision::Version { id, parent, revision }) => return Ok((id, parent, revision)),
             Ok(Decision::Refused(why)) => return Err(Error::Refused(why)),
             Ok(_) => return Err(Error::Unexpected),
-            Err(error) => warn!(%registry, %error, "begin a version"),
+            Err(error) => warn!(%registry, %error, "failed to start version"),
         }
     }
     Err(Error::NoDecision)
@@ -216,7 +216,7 @@ async fn give_up_abandoned(cluster: &SharedCluster, registry: &Registry, options
         .values()
         .filter(|version| version.state == VersionState::Staging && version.begun_ms.saturating_add(age_ms) < now_ms());
     for version in abandoned {
-        info!(registry = %registry.id, version = %version.id, "version abandoned by its loader");
+        info!(registry = %registry.id, version = %version.id, "discarding abandoned version");
         let abandoned = StagingVersion {
             registry: registry.id,
             version: version.id,
@@ -237,7 +237,7 @@ async fn drop_everywhere(cluster: &SharedCluster, registry: RegistryId, version:
             let command = &command;
             async move {
                 if let Err(error) = cluster.write(shard, command, deadline).await {
-                    warn!(%shard, %version, %error, "drop a version");
+                    warn!(%shard, %version, %error, "failed to drop version");
                 }
             }
             .boxed()

@@ -223,7 +223,8 @@ impl Registries {
             (Some(key), _) => Some(self.seal(registry.id, key)?),
             (None, Some(sealed)) => {
                 if before.is_some_and(|before| moves(before, fetch)) {
-                    let why = "was given for another place; give it again, or empty to take it away";
+                    let why = "the stored key was set for a different location; set it again, or remove it with an \
+                         empty value";
                     return Err(Invalid::new("api_key", why).into());
                 }
                 Some(self.secrets.renew(registry.id, sealed))
@@ -255,7 +256,10 @@ fn stays_in_place(registry: &Registry, settings: &Settings) -> Result<(), Invali
     let place = |settings| Place::of_registry(registry.kind, settings);
     match place(&registry.settings) {
         Some(before) if registry.kind.is_official() && registry.active.is_some() && place(settings) != Some(before) => {
-            let why = format!("its lists are those of {before}: create another registry for another place");
+            let why = format!(
+                "cannot be changed, because the registry has lists for {before}: create a separate registry for \
+                 another jurisdiction"
+            );
             Err(Invalid::new("jurisdiction", why))
         }
         _ => Ok(()),

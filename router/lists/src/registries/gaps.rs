@@ -47,7 +47,7 @@ pub fn notes(registry: &Registry, uncovered: &[Area], today: Date) -> Vec<String
         // Tenants require a federal list of their own accord: no waiver changes that.
         if registry.kind != RegistryKind::Federal {
             let waive = format!("dnc registry update {name} --waive AREAS --because REASON");
-            note.push_str(&format!("; or, if it is not needed there: {waive}"));
+            note.push_str(&format!("; or, if you do not need it there, waive it: {waive}"));
         }
         notes.push(note);
     }
@@ -57,8 +57,8 @@ pub fn notes(registry: &Registry, uncovered: &[Area], today: Date) -> Vec<String
     let age = |date: Date| today.since(date).map_or(i64::MAX, |span| span.get_days().into());
     if let Some(oldest) = oldest.filter(|oldest| age(*oldest) > max) {
         notes.push(format!(
-            "registry {name} has a list of {oldest}, {} days too old: numbers in its areas are UNKNOWN until a newer one is \
-             loaded: dnc import --registry {name} FILE",
+            "the list in registry {name} is dated {oldest} and expired {} days ago: numbers in its area codes are \
+             UNKNOWN until you load a newer one: dnc import --registry {name} FILE",
             age(oldest) - max
         ));
     }
@@ -70,8 +70,8 @@ pub fn unconfirmed(registry: &str, areas: &BTreeSet<Area>) -> Option<String> {
     (!areas.is_empty()).then(|| {
         let codes: Vec<String> = areas.iter().map(Area::to_string).collect();
         format!(
-            "the list of registry {registry} has no number in {}: numbers there are UNKNOWN until it is loaded with them, or with \
-             --force if it is right that nobody there is on it",
+            "the list in registry {registry} has no numbers in {}: numbers there are UNKNOWN until you load a \
+             list that has some or, if none are listed there, load it with dnc import --force",
             codes.join(", ")
         )
     })
@@ -83,6 +83,6 @@ fn named(areas: &[Area]) -> String {
     let first = words[..words.len().min(NAMED)].join(", ");
     match words.len().saturating_sub(NAMED) {
         0 => first,
-        more => format!("{first} and {more} other areas"),
+        more => format!("{first} and {more} more"),
     }
 }

@@ -44,19 +44,22 @@ pub enum Error {
     #[error(transparent)]
     Invalid(#[from] Invalid),
     /// No such registry.
-    #[error("there is no registry of this name or number")]
+    #[error("there is no registry of this name or ID")]
     Unknown,
     /// It is not decided, or not everywhere.
     #[error(transparent)]
     Change(#[from] ChangeError),
     /// It holds suppressions.
-    #[error("the registry holds {0} suppressions; remove them first, or disable it, so that it takes no new ones")]
+    #[error(
+        "the registry contains {0} opt-outs; remove them first, or disable the registry so that it accepts no new \
+         ones"
+    )]
     HoldsLive(u64),
     /// Whether it holds suppressions is not known.
-    #[error("whether the registry holds suppressions is not known: {0}; nothing was changed, try again")]
+    #[error("cannot determine whether the registry contains opt-outs: {0}; nothing was changed, try again")]
     NotCounted(QueryError),
     /// A shard answered what it should not have.
-    #[error("a shard gave an unexpected answer; nothing was changed")]
+    #[error("unexpected response from a shard; nothing was changed")]
     Unexpected,
     /// The stored key does not open.
     #[error(transparent)]

@@ -48,7 +48,7 @@ pub fn lay_over(base: &Settings, given: &v1::RegistrySettings, kind: RegistryKin
     if fetch.is_some() && kind.is_live() {
         return Err(Invalid::new(
             "url",
-            format!("a registry of type {kind} changes entry by entry, nothing is fetched"),
+            format!("a registry of type {kind} cannot be synced from a URL: its entries are added individually"),
         ));
     }
     let mut settings = Settings {
@@ -177,7 +177,9 @@ fn covers(text: &str, kind: RegistryKind, settings: &Settings) -> Result<AreaSet
     let invalid = |why: String| Invalid::new("reading.covers", why);
     Invalid::limit("reading.covers", text, MAX_COVERS)?;
     if kind.is_live() {
-        return Err(invalid(format!("a registry of type {kind} changes entry by entry, it has no files")));
+        return Err(invalid(format!(
+            "a registry of type {kind} has no list files: its entries are added individually"
+        )));
     }
     if text.trim().eq_ignore_ascii_case("all") {
         return Ok(AreaSet::All);
@@ -199,7 +201,7 @@ fn fetch(base: Option<&Fetch>, given: &v1::RegistrySettings) -> Result<Option<Fe
     if url.is_empty() {
         for (field, said) in [("lookup_url", &given.lookup_url), ("api_key", &given.api_key)] {
             if said.as_ref().is_some_and(|text| !text.is_empty()) {
-                return Err(Invalid::new(field, "means nothing without a url"));
+                return Err(Invalid::new(field, "requires a url"));
             }
         }
         return Ok(None);
@@ -217,30 +219,27 @@ fn fetch(base: Option<&Fetch>, given: &v1::RegistrySettings) -> Result<Option<Fe
 
 fn check_url(field: &'static str, url: &str, schemes: &[&str]) -> Result<(), Invalid> {
     Invalid::limit(field, url, MAX_URL)?;
-    let named = || Invalid::new(field, format!("must begin with one of {}://", schemes.join("://, ")));
+    let named = || Invalid::new(field, format!("must start with one of {}://", schemes.join("://, ")));
     let (scheme, rest) = url.split_once("://").ok_or_else(named)?;
     if !schemes.contains(&scheme) {
         return Err(named());
     }
     if !url.bytes().all(|byte| byte.is_ascii_graphic()) {
-        return Err(Invalid::new(field, "holds a character that no URL has"));
+        return Err(Invalid::new(field, "contains a character that is not allowed in a URL"));
     }
     let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
     if scheme == "file" {
         if !authority.is_empty() || rest.len() < 2 {
-            return Err(Invalid::new(field, "a folder is named from the root, such as file:///lists"));
+            return Err(Invalid::new(field, "a directory needs an absolute path, such as file:///lists"));
         }
         return Ok(());
     }
     let (user, host) = authority.rsplit_once('@').unwrap_or(("", authority));
     if host.is_empty() || host.starts_with(':') {
-        return Err(Invalid::new(field, "names no host"));
+        return Err(Invalid::new(field, "has no host"));
     }
     if user.contains(':') {
-        return Err(Invalid::new(
-            field,
-            "a password does not belong here: give it as api_key, which is stored encrypted",
-        ));
+        return Err(Invalid::new(field, "must not contain a password: set it as api_key, which is stored encrypted"));
     }
     Ok(())
 }
@@ -255,7 +254,7 @@ fn schedule(
     let asked = given.schedule.as_ref().map(|asked| (asked.cron.trim(), asked.time_zone.trim()));
     match (asked, fetch) {
         (Some(("", "")), _) => Ok(None),
-        (Some(_), None) => Err(Invalid::new("schedule", "means nothing without a url")),
+        (Some(_), None) => Err(Invalid::new("schedule", "requires a url")),
         (Some((cron, time_zone)), Some(_)) => {
             Schedule::parse(cron, time_zone).map_err(|why| {
                 let field = if why == BadSchedule::Zone { "schedule.time_zone" } else { "schedule.cron" };
@@ -272,7 +271,12 @@ fn schedule(
 
 fn sync_adds(given: bool, kind: RegistryKind) -> Result<bool, Invalid> {
     if given && !kind.takes_additions() {
-        return Err(Invalid::new("sync_adds", format!("a list of a registry of type {kind} is all that it covers")));
+        return Err(Invalid::new(
+            "sync_adds",
+            format!(
+                "not allowed for a registry of type {kind}: its lists always replace the area codes that they cover"
+            ),
+        ));
     }
     Ok(given)
 }
@@ -285,7 +289,7 @@ where
         return Ok(base);
     };
     let fits = T::try_from(given).ok().filter(|value| min <= *value && *value <= max);
-    fits.ok_or_else(|| Invalid::new(field, format!("{min} to {max}")))
+    fits.ok_or_else(|| Invalid::new(field, format!("must be {min} to {max}")))
 }
 
 fn percent(

@@ -17,7 +17,10 @@ const MAX_BECAUSE: usize = 256;
 /// Reads the waivers of a registry of this kind. One that is given twice, or that leaves nothing out, is not kept.
 pub fn read(given: &[v1::Waiver], kind: RegistryKind, settings: &Settings) -> Result<Vec<Waiver>, Invalid> {
     if kind.is_live() && !given.is_empty() {
-        return Err(Invalid::new(FIELD, format!("a registry of type {kind} covers no area, nothing can be waived")));
+        return Err(Invalid::new(
+            FIELD,
+            format!("a registry of type {kind} covers no area codes, so there is nothing to waive"),
+        ));
     }
     let mut waivers = Vec::new();
     for waiver in given {
@@ -27,7 +30,7 @@ pub fn read(given: &[v1::Waiver], kind: RegistryKind, settings: &Settings) -> Re
         }
     }
     if waivers.len() > MAX_WAIVERS {
-        return Err(Invalid::new(FIELD, format!("a registry has at most {MAX_WAIVERS}")));
+        return Err(Invalid::new(FIELD, format!("a registry can have at most {MAX_WAIVERS} waivers")));
     }
     Ok(waivers)
 }
@@ -37,7 +40,7 @@ fn one(given: &v1::Waiver, kind: RegistryKind, settings: &Settings) -> Result<Wa
     if because.is_empty() {
         return Err(Invalid::new(
             FIELD,
-            "say why: numbers there can be CLEAR although this registry does not cover them",
+            "a reason is required, because a waiver lets numbers be CLEAR although this registry does not cover them",
         ));
     }
     Invalid::limit(FIELD, because, MAX_BECAUSE)?;
@@ -49,7 +52,7 @@ fn one(given: &v1::Waiver, kind: RegistryKind, settings: &Settings) -> Result<Wa
     let (areas, except) = match (given.all, areas.is_empty()) {
         (true, true) => (AreaSet::All, except),
         (false, false) => (AreaSet::These(&areas - &except), BTreeSet::new()),
-        _ => return Err(Invalid::new(FIELD, "either all areas or some")),
+        _ => return Err(Invalid::new(FIELD, "specify either all area codes or a list of them")),
     };
     Ok(Waiver { areas, except, because: because.into() })
 }

@@ -72,7 +72,7 @@ pub async fn keep_telling(cluster: SharedCluster, stop: CancellationToken) {
                     age_days = age.days,
                     stale_in_days = age.stale_in,
                     areas = age.areas,
-                    "a list is about to be too old to answer from, or is"
+                    "list has expired or expires soon"
                 );
             }
         }

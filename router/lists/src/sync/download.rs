@@ -34,7 +34,7 @@ impl Download {
         let bytes = self.bytes() + piece.len() as u64;
         if bytes > self.max_bytes {
             let max = self.max_bytes;
-            return Err(SourceError::never(format!("the file has more than the {max} bytes that are allowed")));
+            return Err(SourceError::never(format!("the file exceeds the limit of {max} bytes")));
         }
         if let Some(now) = &self.now {
             now.done(bytes);
@@ -52,14 +52,14 @@ impl Download {
     pub fn finish(self, name: String, expected: Option<u64>) -> Result<Received, SourceError> {
         let bytes = self.bytes();
         if let Some(expected) = expected.filter(|expected| *expected != bytes) {
-            return Err(SourceError::later(format!("the file is cut off: {bytes} of {expected} bytes came")));
+            return Err(SourceError::later(format!("the download is truncated: received {bytes} of {expected} bytes")));
         }
         self.spool.finish(name).map_err(|why| keep(&why))
     }
 }
 
 fn keep(why: &io::Error) -> SourceError {
-    SourceError { what: format!("keep the file in the spool folder: {why}"), again: Again::Later }
+    SourceError { what: format!("cannot write the file to the spool directory: {why}"), again: Again::Later }
 }
 
 #[cfg(test)]

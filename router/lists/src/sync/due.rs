@@ -72,7 +72,7 @@ fn abandoned(claim: &Claim, now_ms: u64) -> SyncRecord {
         removed: 0,
         unchanged: 0,
         message: format!(
-            "router {} stopped, or was cut off, before the sync ended; the list before stays",
+            "router {} stopped or was disconnected before the sync finished; the previous list remains active",
             claim.router
         ),
     }

@@ -14,22 +14,22 @@ pub enum Error {
     #[error("there is no such registry")]
     UnknownRegistry,
     /// None of this type and jurisdiction that could be synced.
-    #[error("there is no {0} that has a source")]
+    #[error("there is no {0} with a source URL")]
     NoneOfThem(String),
     /// It has no source.
-    #[error("registry {0} has no source to fetch its lists from")]
+    #[error("registry {0} has no source URL; set one with `dnc registry update {0} --url URL`")]
     NoSource(String),
     /// It changes entry by entry.
-    #[error("registry {0} changes entry by entry, it is not synced")]
+    #[error("registry {0} cannot be synced: its entries are added individually")]
     Live(String),
     /// It is not consulted.
-    #[error("registry {0} is not active, it is not synced")]
+    #[error("registry {0} cannot be synced because it is disabled or retired")]
     Inactive(String),
     /// Another router syncs it.
-    #[error("router {0} is syncing this registry; wait until that has ended")]
+    #[error("router {0} is syncing this registry; wait for it to finish")]
     Syncing(String),
     /// As many syncs run here as may.
-    #[error("{max} syncs are running on this router, and no more are run at a time; try again later")]
+    #[error("too many syncs are running on this router (limit: {max}); try again later")]
     TooMany {
         /// How many may run.
         max: usize,
@@ -38,19 +38,19 @@ pub enum Error {
     #[error("{0}")]
     Refused(Refusal),
     /// It is not known whether the claim was made.
-    #[error("the meta group did not confirm in time; see whether the sync runs before you start it again")]
+    #[error("the meta group did not confirm in time; check whether the sync is running before you start it again")]
     Unconfirmed,
     /// The meta group answered what it should not have.
-    #[error("the meta group gave an unexpected answer")]
+    #[error("unexpected response from the meta group")]
     Unexpected,
     /// This router stops.
-    #[error("this router stops")]
+    #[error("this router is shutting down")]
     Stopping,
     /// It has nowhere to look a number up.
-    #[error("registry {0} has no URL to look a number up at")]
+    #[error("registry {0} has no lookup URL; set one with `dnc registry update {0} --lookup-url URL`")]
     NoLookup(String),
     /// As many numbers are looked up as may be.
-    #[error("more numbers are looked up in registry {0} than its rate limit allows; try again later")]
+    #[error("lookups in registry {0} exceed its rate limit; try again later")]
     LimitReached(String),
     /// The place where the list comes from did not answer.
     #[error("{0}")]

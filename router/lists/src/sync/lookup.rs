@@ -101,7 +101,7 @@ impl Syncs {
         let no_answer = |why: &str| Error::NoAnswer(format!("{host}: {why}"));
         let client = client(&self.options.sync).map_err(|why| no_answer(&why.what))?;
         let asked = timeout_at(deadline, asked(&client, url, key.as_deref())).await;
-        let asked = asked.unwrap_or_else(|_| Err(SourceError::later("it did not answer in time")));
+        let asked = asked.unwrap_or_else(|_| Err(SourceError::later("the request timed out")));
         let origin = asked.map_err(|why| no_answer(&why.what))?;
         let here = self.here(tenant, &registry.name, number).await;
         Ok(LookupResult { registry: name, number, origin, here })
@@ -138,7 +138,7 @@ fn filled(url: &str, number: PhoneNumber) -> Result<Url, SourceError> {
         Location::parse(url).is_ok_and(|place| matches!(place.scheme(), "http" | "https")) && url.contains(NUMBER);
     let digits = number.to_u64().to_string();
     let filled = Url::parse(&url.replace(NUMBER, &digits)).ok().filter(|_| usable);
-    filled.ok_or_else(|| SourceError::never(format!("a lookup URL is http(s) and has {NUMBER} in it")))
+    filled.ok_or_else(|| SourceError::never(format!("the lookup URL must be http(s) and contain {NUMBER}")))
 }
 
 async fn asked(client: &reqwest::Client, url: Url, key: Option<&str>) -> Result<bool, SourceError> {
@@ -153,9 +153,9 @@ async fn body(response: Response) -> Result<Vec<u8>, SourceError> {
     let mut body = Vec::new();
     let mut pieces = response.bytes_stream();
     while let Some(piece) = pieces.next().await {
-        body.extend_from_slice(&piece.map_err(|_| SourceError::later("the connection broke"))?);
+        body.extend_from_slice(&piece.map_err(|_| SourceError::later("connection lost"))?);
         if body.len() > MAX_ANSWER {
-            return Err(SourceError::never("it answers more than an answer is"));
+            return Err(SourceError::never("the response is too large"));
         }
     }
     Ok(body)
@@ -171,7 +171,7 @@ fn understand(body: &[u8]) -> Result<bool, SourceError> {
     let fields = FIELDS.join(", ");
     field
         .and_then(Value::as_bool)
-        .ok_or_else(|| SourceError::never(format!("its answer is no JSON with true or false in one of {fields}")))
+        .ok_or_else(|| SourceError::never(format!("the response is not JSON with true or false in one of {fields}")))
 }
 
 #[cfg(test)]

@@ -171,7 +171,7 @@ impl Syncs {
                     {
                         match self.begin(registry, Trigger::Schedule).await {
                             Ok(_) | Err(Error::Syncing(_)) => {}
-                            Err(error) => debug!(registry = registry.name, %error, "begin a sync that is due"),
+                            Err(error) => debug!(registry = registry.name, %error, "failed to start scheduled sync"),
                         }
                     }
                     continue;
@@ -179,7 +179,7 @@ impl Syncs {
             };
             // What is not done now is seen again by the next look, of this router or another.
             if let Err(error) = self.cluster.propose(&change, PROPOSE).await {
-                debug!(%error, "propose what is due");
+                debug!(%error, "failed to propose scheduled sync change");
             }
         }
     }
@@ -207,7 +207,7 @@ impl Syncs {
             started.push((registry.name.clone(), self.begin(registry, Trigger::Request).await));
         }
         if started.is_empty() {
-            let place = jurisdiction.map_or_else(String::new, |place| format!(" of {place}"));
+            let place = jurisdiction.map_or_else(String::new, |place| format!(" for {place}"));
             return Err(Error::NoneOfThem(format!("{kind} registry{place}")));
         }
         Ok(started)
@@ -271,7 +271,7 @@ impl Syncs {
         let now = ProgressHandle::default();
         self.shared.running.lock().insert(registry.id, (sync, now.clone()));
         let place = Place { shared: Arc::clone(&self.shared), registry: registry.id, _permit: permit };
-        info!(registry = registry.name, trigger = trigger.as_str(), "sync begins");
+        info!(registry = registry.name, trigger = trigger.as_str(), "sync started");
         let (syncs, registry) = (self.clone(), registry.clone());
         let started = Started { registry: registry.id, name: registry.name.clone(), sync };
         tokio::spawn(actor::along(async move {
@@ -286,7 +286,7 @@ impl Syncs {
     /// Works for as long as the claim is held, the time lasts, and this router does not stop.
     async fn work(&self, registry: &Registry, mut lease: Lease, now: &ProgressHandle) -> SyncResult {
         let Some(fetch) = &registry.settings.fetch else {
-            return SyncResult::failed("it has no source");
+            return SyncResult::failed("the registry has no source URL");
         };
         let key = match fetch.key.as_ref().map(|key| self.secrets.open(registry.id, key)).transpose() {
             Ok(key) => key,
@@ -311,10 +311,11 @@ impl Syncs {
         tokio::pin!(working);
         let why = tokio::select! {
             worked = &mut working => {
-                return if self.stop.is_cancelled() { worked.unless_done("this router stops") } else { worked };
+                let why = "this router is shutting down";
+                return if self.stop.is_cancelled() { worked.unless_done(why) } else { worked };
             }
             why = lease.keep() => why,
-            () = sleep(Duration::from_secs(self.options.sync.limit_s)) => "it took too long".into(),
+            () = sleep(Duration::from_secs(self.options.sync.limit_s)) => "the sync timed out".into(),
         };
         stop.cancel();
         working.await.unless_done(&why)
@@ -348,11 +349,11 @@ impl Syncs {
         for _ in 0..if stopping { 1 } else { TELLS } {
             match self.cluster.propose(&change, PROPOSE).await {
                 Ok(_) => return,
-                Err(error) => debug!(%error, "record what came of a sync"),
+                Err(error) => debug!(%error, "failed to record sync result"),
             }
         }
         // Its claim runs out, and whoever sees that records that this router was gone.
-        warn!(registry = registry.name, "what came of a sync could not be recorded");
+        warn!(registry = registry.name, "sync result was not recorded");
     }
 
     /// How often a registry's source may be asked, over all that this router asks it.
@@ -379,7 +380,7 @@ impl SyncResult {
     /// The same if it went well; else it was stopped because of this.
     fn unless_done(self, why: &str) -> Self {
         match self.outcome {
-            Outcome::Failed => Self { message: format!("{why}; the list before stays"), ..self },
+            Outcome::Failed => Self { message: format!("{why}; the previous list remains active"), ..self },
             _ => self,
         }
     }

@@ -78,9 +78,7 @@ impl SyncRun<'_> {
                 files += 1;
                 if files > self.max_files {
                     let max = self.max_files;
-                    return Err(
-                        SourceError::never(format!("more files are to be loaded than the {max} that may be")).into()
-                    );
+                    return Err(SourceError::never(format!("too many files to load (limit: {max})")).into());
                 }
                 let (found, kind) = self.look(from, offer, bytes).await?;
                 bytes += found.file.as_ref().map_or(0, |file| file.bytes);
@@ -161,5 +159,5 @@ impl SyncRun<'_> {
 }
 
 fn unasked() -> Stopped {
-    SourceError::never("it says that the file is unchanged, and was not asked that").into()
+    SourceError::never("the server returned \"not modified\" for an unconditional request").into()
 }

@@ -86,7 +86,7 @@ pub enum Stopped {
     #[error("stopped")]
     Outside,
     /// The files could not be loaded.
-    #[error("load {files}: {why}")]
+    #[error("importing {files}: {why}")]
     Load {
         /// Which.
         files: String,
@@ -136,7 +136,7 @@ impl SyncRun<'_> {
         let files = others.len() + areas.iter().map(Picked::len).sum::<usize>();
         if files > self.max_files {
             let max = self.max_files;
-            return Err(SourceError::never(format!("{files} files are to be loaded, and {max} are at most")).into());
+            return Err(SourceError::never(format!("too many files to load: {files} (limit: {max})")).into());
         }
         // Changes come after what they change; and files that say their areas apart from those that do not.
         let (others_followed, mut full, mut changes) = (!others.changes.is_empty(), Vec::new(), Vec::new());
@@ -164,10 +164,12 @@ impl SyncRun<'_> {
         }
         if done.outcome == Outcome::Skipped {
             done.message = match known {
-                Some(version) if registry.active == Some(version) => format!("version {version} has all that is there"),
-                Some(version) => format!("version {version} has what is there, and it is not active"),
-                None if offered == 0 => "there is no list yet".into(),
-                None => "what is there is older than what is active".into(),
+                Some(version) if registry.active == Some(version) => format!("version {version} is up to date"),
+                Some(version) => {
+                    format!("the source's files were already loaded as version {version}, which is not active")
+                }
+                None if offered == 0 => "the source has no list yet".into(),
+                None => "the source's files are older than the active version".into(),
             };
         }
         Ok(())
@@ -289,10 +291,10 @@ impl SyncRun<'_> {
                 return Err(Stopped::Source(if tried == 1 {
                     why
                 } else {
-                    why.while_doing(&format!("after {tried} tries"))
+                    why.while_doing(&format!("after {tried} attempts"))
                 }));
             };
-            info!(attempt = number, ?pause, error = %why, "a source is to be tried again");
+            info!(attempt = number, ?pause, error = %why, "retrying source");
             self.unless_stopped(sleep(pause)).await?;
             number += 1;
         }

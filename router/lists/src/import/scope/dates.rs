@@ -28,14 +28,16 @@ pub fn list_date(
     let date = match (declaration.list_date, own) {
         (Some(given), Some(own)) if given != own => {
             let older = given.min(own);
-            notes
-                .push(format!("{name}: it says that it is of {own}, and {given} was given: the older counts, {older}"));
+            notes.push(format!(
+                "{name}: the file is dated {own}, but {given} was specified; using the older date, {older}"
+            ));
             older
         }
         (Some(date), _) | (None, Some(date)) => date,
         (None, None) if must_declare => {
             return Err(Error::Coverage(format!(
-                "{name}: its name does not say of which date the list is; name the date"
+                "{name}: the file name has no list date; add the date to the name, or specify it (dnc import \
+                 --list-date)"
             )));
         }
         (None, None) if is_full => period.map_or(today, |(first, _)| first.min(today)),
@@ -45,7 +47,7 @@ pub fn list_date(
     // East of UTC, a list can have tomorrow's date. It still has nothing from after today.
     if date > today.tomorrow().unwrap_or(Date::MAX) {
         return Err(Error::Coverage(format!(
-            "{name}: the list is dated in the future, {date}; give its real date with --list-date"
+            "{name}: the list is dated in the future ({date}); specify its real date (dnc import --list-date)"
         )));
     }
     Ok(if is_full { date.min(today) } else { date })
@@ -92,8 +94,9 @@ impl Scope {
         }
         kept.map(|date| {
             format!(
-                "WARNING: this file has the same bytes as the list of {date}, so it keeps that date. Download the current list; or, if the \
-                 publisher's list really is unchanged, import it again with --confirm-unchanged"
+                "WARNING: this file is identical to the list dated {date}, so it keeps that date. Download the \
+                 current list or, if the publisher's list really is unchanged, import it again with dnc import \
+                 --confirm-unchanged"
             )
         })
     }

@@ -48,7 +48,7 @@ impl Declaration {
             _ => return Err(Invalid::new("list_date", "must be a date, YYYY-MM-DD")),
         };
         if header.covers.len() > MAX_COVERS {
-            return Err(Invalid::new("covers", format!("more than {MAX_COVERS} areas")));
+            return Err(Invalid::new("covers", format!("more than {MAX_COVERS} area codes")));
         }
         let (mut covers, mut places) = (BTreeSet::new(), Vec::new());
         for text in &header.covers {
@@ -58,7 +58,7 @@ impl Declaration {
             }
         }
         if header.covers_everywhere && !header.covers.is_empty() {
-            return Err(Invalid::new("covers", "the files cover either these areas or everything"));
+            return Err(Invalid::new("covers", "specify either area codes or everywhere, not both"));
         }
         let everywhere = header.covers_everywhere;
         Ok(Self { list_date, covers, places, everywhere, usual: None, jurisdiction: None, today })
@@ -112,8 +112,9 @@ fn nowhere(registry: &Registry) -> String {
         _ => ("US", "country"),
     };
     format!(
-        "`{}` is no {what} that is known, so nobody knows what everything is: name the areas that the files cover, or say for \
-         which {what} the registry is (dnc registry update {} --jurisdiction {example})",
+        "cannot cover all area codes, because the registry's jurisdiction `{}` is not a known {what}: specify the \
+         area codes that the files cover, or set the registry's {what} (dnc registry update {} --jurisdiction \
+         {example})",
         registry.settings.jurisdiction, registry.name
     )
 }

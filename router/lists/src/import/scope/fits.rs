@@ -19,33 +19,35 @@ impl Scope {
     pub fn fits(&self, kind: ListKind, add: bool, before: Option<&Coverage>) -> Result<(), Error> {
         let misfit = |why: &str| Err(Error::DoesNotFit(why.into()));
         match (kind, self, before) {
-            (ListKind::Full, Scope::Everywhere(_), Some(Coverage::Areas(_))) if add => {
-                misfit("the registry's active version covers some areas; name the areas of what is added")
-            }
+            (ListKind::Full, Scope::Everywhere(_), Some(Coverage::Areas(_))) if add => misfit(
+                "the registry's active version covers specific area codes; specify the area codes of the \
+                 added numbers (dnc import --covers)",
+            ),
             (ListKind::Full, Scope::Areas(_), Some(Coverage::Everywhere(_))) => misfit(
-                "the registry's active version covers everything, and these files cover some areas; \
-                 load all there is",
+                "the registry's active version covers all area codes, but these files cover only some; import the \
+                 complete list",
             ),
             (ListKind::Full, _, _) => Ok(()),
             (ListKind::Changes, _, None) => {
-                misfit("the registry has no active version that could be changed; load the full list first")
+                misfit("the registry has no active version to apply changes to; load the full list first")
             }
             (ListKind::Changes, Scope::Everywhere(_), Some(Coverage::Everywhere(_))) => Ok(()),
             (ListKind::Changes, Scope::Areas(areas), Some(Coverage::Areas(known))) => {
                 match areas.keys().find(|area| !known.contains_key(area)) {
                     None => Ok(()),
                     Some(area) => Err(Error::DoesNotFit(format!(
-                        "area {area} is not covered by the registry's active version; load its full list first"
+                        "area code {area} is not covered by the registry's active version; load its full list first"
                     ))),
                 }
             }
             (ListKind::Changes, Scope::Areas(_), Some(Coverage::Everywhere(_))) => misfit(
-                "the registry's active version covers everything, and has one date for all of it; \
-                 load changes of everything, or the full list",
+                "the registry's active version covers all area codes with a single list date; load a change list \
+                 for all area codes, or the full list",
             ),
-            (ListKind::Changes, Scope::Everywhere(_), Some(Coverage::Areas(_))) => {
-                misfit("the registry's active version covers some areas; name the areas of the changes")
-            }
+            (ListKind::Changes, Scope::Everywhere(_), Some(Coverage::Areas(_))) => misfit(
+                "the registry's active version covers specific area codes; specify the area codes of the \
+                 changes (dnc import --covers)",
+            ),
         }
     }
 

@@ -133,7 +133,7 @@ fn no_file_makes_others_cover_more_than_they_say() {
     let declared = one(&["201"], dated);
     for kind in RegistryKind::ALL {
         let refused = settle(kind, &declaration("2026-11-09", &[], true), &declared);
-        assert!(matches!(refused, Err(Error::Coverage(why)) if why.contains("all there is")));
+        assert!(matches!(refused, Err(Error::Coverage(why)) if why.contains("as covering all area codes")));
     }
     let mixed = lists(vec![("a.txt", vec![list("a.txt", &["201"], dated), list("b.txt", &[], dated)])]);
     let refused = settle(RegistryKind::Litigation, &declaration("", &[], false), &mixed);

@@ -97,12 +97,12 @@ async fn an_older_list_is_held_and_the_history_says_what_was_forced() {
     let told = run(&fake, dry, &[(&list(5), &list_of(201))]).await.expect("told");
     assert_eq!(told.objections.len(), 1, "{:?}", told.objections);
     let error = run(&fake, header.clone(), &[(&list(5), &list_of(201))]).await.expect_err("older");
-    assert!(error.to_string().contains("area 201: the list is of"), "{error}");
+    assert!(error.to_string().contains("area code 201: the list is dated"), "{error}");
     let forced = v1::ImportHeader { force: true, ..header };
     let done = run(&fake, forced, &[(&list(5), &list_of(201))]).await.expect("forced");
     assert!(done.forced && done.objections[0].kind == "older");
     let said = registry(&fake).sync.last().expect("recorded").message.clone();
-    assert!(said.starts_with("forced: area 201"), "{said}");
+    assert!(said.starts_with("forced: area code 201"), "{said}");
 }
 
 #[tokio::test]
@@ -129,7 +129,7 @@ async fn as_many_numbers_and_all_others_gone_is_held_however_short_the_list_is()
     let list = |lines: std::ops::Range<u32>| lines.map(|line| format!("201555{line:04}\n")).collect::<String>();
     run(&fake, header.clone(), &[("a.txt", &list(100..105))]).await.expect("the first");
     let error = run(&fake, header.clone(), &[("a.txt", &list(110..115))]).await.expect_err("another list");
-    assert!(error.to_string().contains("the whole registry: 5 of 5 numbers go"), "{error}");
+    assert!(error.to_string().contains("the whole registry: removes 5 of 5 numbers"), "{error}");
     run(&fake, header, &[("a.txt", &list(102..108))]).await.expect("two went");
     assert_eq!(numbers(&fake, "people").len(), 6);
 }
@@ -157,7 +157,10 @@ async fn a_load_beyond_its_guard_is_held_until_somebody_forces_it() {
     };
     assert_eq!(error.kind(), Kind::Precondition);
     let text = error.to_string();
-    assert!(text.contains("area 201: 100 of 200 numbers go") && text.contains(&version.to_string()), "{text}");
+    assert!(
+        text.contains("area code 201: removes 100 of 200 numbers") && text.contains(&version.to_string()),
+        "{text}"
+    );
     let held = registry(&fake);
     assert_eq!((held.active, held.summoned), (Some(before), None));
     assert_eq!(numbers(&fake, "federal").len(), 200);

@@ -28,7 +28,7 @@ pub struct Folder {
 impl Folder {
     /// The folder of a `file://` URL.
     pub fn new(place: &Location, options: &SyncOptions) -> Result<Self, SourceError> {
-        let path = place.url().to_file_path().map_err(|()| SourceError::never("not a folder on this machine"))?;
+        let path = place.url().to_file_path().map_err(|()| SourceError::never("not a local directory"))?;
         Ok(Self { path, settle_ms: options.settle_s * 1_000 })
     }
 
@@ -36,31 +36,34 @@ impl Folder {
     pub async fn list(&self, now_ms: u64) -> Result<Vec<Offer>, SourceError> {
         let (path, settled_ms) = (self.path.clone(), now_ms.saturating_sub(self.settle_ms));
         let listed = tokio::task::spawn_blocking(move || list(&path, settled_ms));
-        listed.await.map_err(|_| SourceError::later("listing the folder was given up"))?
+        listed.await.map_err(|_| SourceError::later("listing the directory was aborted"))?
     }
 
     /// Copies a file, if it is still the one that was listed, and stays so while it is read.
     pub async fn fetch(&self, offer: &Offer, mut download: Download) -> Result<Fetched, SourceError> {
         let path = self.path.join(&offer.name);
         let opened = tokio::task::spawn_blocking(move || open(&path));
-        let (mut file, before) = opened.await.map_err(|_| SourceError::later("opening the file was given up"))??;
+        let (mut file, before) = opened.await.map_err(|_| SourceError::later("opening the file was aborted"))??;
         if mark(&before) != offer.mark {
             return Err(SourceError::later("the file changed after it was listed"));
         }
         loop {
             let read = tokio::task::spawn_blocking(move || -> Result<_, SourceError> {
                 let mut piece = Vec::with_capacity(PIECE);
-                (&mut file).take(PIECE as u64).read_to_end(&mut piece).map_err(|why| failed("read the file", &why))?;
+                (&mut file)
+                    .take(PIECE as u64)
+                    .read_to_end(&mut piece)
+                    .map_err(|why| failed("cannot read the file", &why))?;
                 Ok((file, piece))
             });
-            let (back, piece) = read.await.map_err(|_| SourceError::later("reading the file was given up"))??;
+            let (back, piece) = read.await.map_err(|_| SourceError::later("reading the file was aborted"))??;
             file = back;
             if piece.is_empty() {
                 break;
             }
             download = download.write(Bytes::from(piece)).await?;
         }
-        let after = file.metadata().map_err(|why| failed("look at the file", &why))?;
+        let after = file.metadata().map_err(|why| failed("cannot read the file's metadata", &why))?;
         if mark(&after) != offer.mark {
             return Err(SourceError::later("the file changed while it was read"));
         }
@@ -70,10 +73,10 @@ impl Folder {
 }
 
 fn list(path: &Path, settled_ms: u64) -> Result<Vec<Offer>, SourceError> {
-    let entries = std::fs::read_dir(path).map_err(|why| failed("list the folder", &why))?;
+    let entries = std::fs::read_dir(path).map_err(|why| failed("cannot list the directory", &why))?;
     let mut offers = Vec::new();
     for entry in entries {
-        let entry = entry.map_err(|why| failed("list the folder", &why))?;
+        let entry = entry.map_err(|why| failed("cannot list the directory", &why))?;
         let Ok(name) = entry.file_name().into_string() else {
             continue;
         };
@@ -103,8 +106,8 @@ fn list(path: &Path, settled_ms: u64) -> Result<Vec<Offer>, SourceError> {
 }
 
 fn open(path: &Path) -> Result<(File, Metadata), SourceError> {
-    let file = File::open(path).map_err(|why| failed("open the file", &why))?;
-    let metadata = file.metadata().map_err(|why| failed("look at the file", &why))?;
+    let file = File::open(path).map_err(|why| failed("cannot open the file", &why))?;
+    let metadata = file.metadata().map_err(|why| failed("cannot read the file's metadata", &why))?;
     Ok((file, metadata))
 }
 
@@ -175,7 +178,7 @@ mod tests {
     async fn a_folder_that_is_not_there_is_an_error_and_not_an_empty_one() {
         let folder = folder(Path::new("/nowhere/at/all"), 0);
         let error = folder.list(0).await.expect_err("not there");
-        assert!(error.what.contains("list the folder"), "{error}");
+        assert!(error.what.contains("cannot list the directory"), "{error}");
         assert!(!error.what.contains("nowhere"), "{error}");
     }
 }

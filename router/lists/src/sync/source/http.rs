@@ -97,16 +97,17 @@ impl Http {
             match self.get(&self.text.replace(DATE, &day.to_string()), known).await {
                 Ok(response) => return receive(response, Some(day), download).await,
                 Err(Refused { status: Some(StatusCode::NOT_FOUND), .. }) => {
-                    day = day.yesterday().map_err(|_| SourceError::never("there is no earlier day"))?;
+                    day = day.yesterday().map_err(|_| SourceError::never("the date is out of range"))?;
                 }
                 Err(refused) => return Err(refused.why),
             }
         }
-        Err(SourceError::never(format!("it has no file of today or of the {DAYS_BACK} days before")))
+        Err(SourceError::never(format!("no file found for today or the previous {DAYS_BACK} days")))
     }
 
     async fn get(&self, url: &str, known: Option<&str>) -> Result<Response, Refused> {
-        let not_a_url = |_| Refused { status: None, why: SourceError::never("with its date it is no URL") };
+        let not_a_url =
+            |_| Refused { status: None, why: SourceError::never("the URL is invalid after the date is inserted") };
         let url = Url::parse(url).map_err(not_a_url)?;
         self.limit.wait().await;
         ask(&self.client, url, self.key.as_deref(), known).await
@@ -121,12 +122,14 @@ async fn receive(response: Response, day: Option<Date>, mut download: Download) 
     let headers = response.headers();
     let encoded = headers.get(header::CONTENT_ENCODING).is_some_and(|how| how.as_bytes() != b"identity");
     if encoded {
-        return Err(SourceError::never("it sends the file in an encoding that was not asked for"));
+        return Err(SourceError::never("the server sent the file with an unsupported Content-Encoding"));
     }
     let chunked = headers.contains_key(header::TRANSFER_ENCODING) || response.version() >= Version::HTTP_2;
     let length: Option<u64> = headers.get(header::CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
     if length.is_none() && !chunked {
-        return Err(SourceError::never("it does not say how long the file is, so a cut would not be seen"));
+        return Err(SourceError::never(
+            "the server sent no Content-Length, so a truncated download could not be detected",
+        ));
     }
     let name = name_given(headers).or_else(|| name_in(response.url())).unwrap_or_else(|| NAMELESS.into());
     let mark = mark(headers).map_or_else(String::new, |mark| day.map_or(mark.clone(), |day| format!("{day} {mark}")));
@@ -148,14 +151,13 @@ fn refused(status: StatusCode, headers: &HeaderMap, now_ms: u64) -> SourceError 
     let code = status.as_u16();
     let asked = headers.get(header::RETRY_AFTER).and_then(|asked| retry_after(asked.to_str().ok()?, now_ms));
     match (code, asked) {
-        (401 | 403, _) => SourceError::never(format!("it answers {code}: it wants another key, or none was given")),
-        (404 | 410, _) => SourceError::never(format!("it answers {code}: there is no such file")),
-        (429 | 503, Some(asked)) => SourceError {
-            what: format!("it answers {code} and asks to be left alone for {} s", asked.as_secs()),
-            again: Again::After(asked),
-        },
-        (408 | 425 | 429 | 500..=599, _) => SourceError::later(format!("it answers {code}")),
-        _ => SourceError::never(format!("it answers {code}")),
+        (401 | 403, _) => SourceError::never(format!("HTTP {code}: access denied; the key is wrong or missing")),
+        (404 | 410, _) => SourceError::never(format!("HTTP {code}: file not found")),
+        (429 | 503, Some(asked)) => {
+            SourceError { what: format!("HTTP {code}: retry after {} s", asked.as_secs()), again: Again::After(asked) }
+        }
+        (408 | 425 | 429 | 500..=599, _) => SourceError::later(format!("HTTP {code}")),
+        _ => SourceError::never(format!("HTTP {code}")),
     }
 }
 
@@ -196,15 +198,15 @@ fn sort_out(error: reqwest::Error) -> SourceError {
     let (redirect, timeout, connect) = (error.is_redirect(), error.is_timeout(), error.is_connect());
     let why = http_cause(error);
     if redirect {
-        SourceError::never(format!("it redirects where it should not: {why}"))
+        SourceError::never(format!("redirect rejected: {why}"))
     } else if timeout && connect {
-        SourceError::later("the connection did not open in time")
+        SourceError::later("timed out while connecting")
     } else if timeout {
-        SourceError::later("it fell silent")
+        SourceError::later("timed out waiting for data")
     } else if connect {
-        SourceError::later(format!("connect: {why}"))
+        SourceError::later(format!("cannot connect: {why}"))
     } else {
-        SourceError::later(format!("the connection broke: {why}"))
+        SourceError::later(format!("connection lost: {why}"))
     }
 }
 

@@ -119,7 +119,7 @@ fn is_list(name: &str) -> bool {
 }
 
 fn too_many() -> SourceError {
-    SourceError::never(format!("there are more than {MAX_OFFERS} files"))
+    SourceError::never(format!("the source has more than {MAX_OFFERS} files"))
 }
 
 #[cfg(test)]

@@ -28,7 +28,7 @@ impl S3 {
 
     /// The files under the prefix.
     pub async fn list(&self) -> Result<Vec<Offer>, SourceError> {
-        let failed = |why| bucket_error(&why, "list the bucket");
+        let failed = |why| bucket_error(&why, "cannot list the bucket");
         let mut entries = self.bucket.lister_options("/", ListOptions::default()).await.map_err(failed)?;
         let mut offers = Vec::new();
         while let Some(entry) = entries.try_next().await.map_err(failed)? {
@@ -55,7 +55,7 @@ impl S3 {
     pub async fn fetch(&self, offer: &Offer, mut download: Download) -> Result<Fetched, SourceError> {
         let if_match = (!offer.mark.is_empty()).then(|| offer.mark.clone());
         let options = ReaderOptions { if_match, ..ReaderOptions::default() };
-        let failed = |why| bucket_error(&why, "read the file");
+        let failed = |why| bucket_error(&why, "cannot read the file");
         let reader = self.bucket.reader_options(&offer.path, options).await.map_err(failed)?;
         let mut body = reader.into_stream(..).await.map_err(failed)?;
         while let Some(piece) = body.next().await {

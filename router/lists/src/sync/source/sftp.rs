@@ -68,13 +68,17 @@ impl client::Handler for HostKey {
 
     async fn check_server_key(&mut self, key: &PublicKeyOrCertificate) -> Result<bool, SshError> {
         let refused = match key {
-            PublicKeyOrCertificate::Certificate(_) => Some("it has a certificate, and a plain key is expected"),
+            PublicKeyOrCertificate::Certificate(_) => {
+                Some("the server presented a host certificate, but only plain host keys are supported")
+            }
             PublicKeyOrCertificate::PublicKey { key, .. } => {
                 match keys::check_known_hosts_path(&self.host, self.port, key, &self.known_hosts) {
                     Ok(true) => None,
-                    Ok(false) => Some("its host key is not in the file of known hosts"),
-                    Err(keys::Error::KeyChanged { .. }) => Some("it has another host key than the known one"),
-                    Err(_) => Some("the file of known hosts cannot be read"),
+                    Ok(false) => Some("the server's host key is not in the known hosts file (sync.sftp_known_hosts)"),
+                    Err(keys::Error::KeyChanged { .. }) => Some(
+                        "the server's host key differs from the one in the known hosts file (sync.sftp_known_hosts)",
+                    ),
+                    Err(_) => Some("cannot read the known hosts file (sync.sftp_known_hosts)"),
                 }
             }
         };
@@ -96,7 +100,7 @@ impl Sftp {
     ) -> Result<Self, SourceError> {
         let url = place.url();
         if url.username().is_empty() {
-            return Err(SourceError::never("the URL names no user: sftp://user@host/folder"));
+            return Err(SourceError::never("the URL has no user name: use sftp://user@host/directory"));
         }
         let path = place.path();
         // What begins with ~ is in the user's home folder, where a relative path is too.
@@ -123,7 +127,7 @@ impl Sftp {
     pub async fn list(&self, now_ms: u64) -> Result<Vec<Offer>, SourceError> {
         let session = self.open().await?;
         let listed = session.sftp.read_dir(self.folder.as_str()).await;
-        let entries = listed.map_err(|why| sort_out(&why, "list the folder"))?;
+        let entries = listed.map_err(|why| sort_out(&why, "cannot list the directory"))?;
         let settled_s = now_ms.saturating_sub(self.settle_ms) / 1_000;
         let mut offers = Vec::new();
         for entry in entries {
@@ -149,7 +153,7 @@ impl Sftp {
 
     /// Downloads a file, if it is still the one that was listed, and stays so while it is read.
     pub async fn fetch(&self, offer: &Offer, mut download: Download) -> Result<Fetched, SourceError> {
-        let failed = |why: SftpError| sort_out(&why, "read the file");
+        let failed = |why: SftpError| sort_out(&why, "cannot read the file");
         let session = self.open().await?;
         let mut file = session.sftp.open(offer.path.as_str()).await.map_err(failed)?;
         let before = file.metadata().await.map_err(failed)?;
@@ -159,8 +163,8 @@ impl Sftp {
         loop {
             let mut piece = Vec::with_capacity(PIECE);
             let read = timeout(self.idle, (&mut file).take(PIECE as u64).read_to_end(&mut piece)).await;
-            let read = read.map_err(|_| SourceError::later("it fell silent"))?;
-            read.map_err(|why| SourceError::later(format!("read the file: {}", why.kind())))?;
+            let read = read.map_err(|_| SourceError::later("timed out waiting for data"))?;
+            read.map_err(|why| SourceError::later(format!("cannot read the file: {}", why.kind())))?;
             if piece.is_empty() {
                 break;
             }
@@ -178,7 +182,7 @@ impl Sftp {
     async fn open(&self) -> Result<Session, SourceError> {
         self.limit.wait().await;
         let opened = timeout(self.connect, self.connect()).await;
-        opened.map_err(|_| SourceError::later("the connection did not open in time"))?
+        opened.map_err(|_| SourceError::later("timed out while connecting"))?
     }
 
     async fn connect(&self) -> Result<Session, SourceError> {
@@ -193,21 +197,21 @@ impl Sftp {
         let connected = client::connect(Arc::new(config), (self.host.as_str(), self.port), host_key).await;
         let mut handle = connected.map_err(|why| match *refused.lock() {
             Some(why) => SourceError::never(why),
-            None => broken(&why, "connect"),
+            None => broken(&why, "cannot connect"),
         })?;
         self.prove(&mut handle).await?;
-        let failed = |why: SshError| broken(&why, "begin to speak SFTP");
+        let failed = |why: SshError| broken(&why, "cannot start the SFTP session");
         let channel = handle.channel_open_session().await.map_err(failed)?;
         channel.request_subsystem(true, "sftp").await.map_err(failed)?;
         let session = SftpSession::new(channel.into_stream()).await;
-        let sftp = session.map_err(|why| sort_out(&why, "begin to speak SFTP"))?;
+        let sftp = session.map_err(|why| sort_out(&why, "cannot start the SFTP session"))?;
         sftp.set_timeout(self.idle.as_secs().max(1));
         Ok(Session { handle, sftp })
     }
 
     /// Proves to the server who this is.
     async fn prove(&self, handle: &mut Handle<HostKey>) -> Result<(), SourceError> {
-        let failed = |why: SshError| broken(&why, "log in");
+        let failed = |why: SshError| broken(&why, "cannot log in");
         let answer = match &self.identity {
             Identity::Password(password) => handle.authenticate_password(&self.user, password).await.map_err(failed)?,
             Identity::Key(key) => {
@@ -219,7 +223,7 @@ impl Sftp {
         if answer.success() {
             Ok(())
         } else {
-            Err(SourceError::never("it does not let this user in with this key or password"))
+            Err(SourceError::never("login failed: the server rejected this user's key or password"))
         }
     }
 }
@@ -229,16 +233,15 @@ impl Sftp {
 impl Identity {
     fn of(key: Option<&str>, file: &str) -> Result<Self, SourceError> {
         // The reason may repeat a part of the key.
-        let unreadable =
-            |_| SourceError::never("the private key cannot be read; OpenSSH's form without a passphrase is");
+        let unreadable = |_| SourceError::never("cannot read the private key; use OpenSSH format without a passphrase");
         match key {
             Some(text) if text.contains("PRIVATE KEY") => {
                 keys::decode_secret_key(text, None).map(|key| Identity::Key(Arc::new(key))).map_err(unreadable)
             }
             Some(password) => Ok(Identity::Password(password.into())),
-            None if file.is_empty() => Err(SourceError::never(
-                "there is nothing to log in with: give the registry a key, or set sync.sftp_key_file",
-            )),
+            None if file.is_empty() => {
+                Err(SourceError::never("no credentials: set a key on the registry, or set sync.sftp_key_file"))
+            }
             None => {
                 keys::load_secret_key(Path::new(file), None).map(|key| Identity::Key(Arc::new(key))).map_err(unreadable)
             }
@@ -267,20 +270,22 @@ fn mark(metadata: &FileAttributes) -> String {
 fn sort_out(error: &SftpError, doing: &str) -> SourceError {
     match error {
         SftpError::Status(status) if status.status_code == StatusCode::NoSuchFile => {
-            SourceError::never(format!("{doing}: there is none"))
+            SourceError::never(format!("{doing}: not found"))
         }
         SftpError::Status(status) if status.status_code == StatusCode::PermissionDenied => {
-            SourceError::never(format!("{doing}: it is not allowed"))
+            SourceError::never(format!("{doing}: permission denied"))
         }
-        SftpError::Timeout => SourceError::later(format!("{doing}: it fell silent")),
-        _ => SourceError::later(format!("{doing}: the connection broke, or the server failed")),
+        SftpError::Timeout => SourceError::later(format!("{doing}: timed out")),
+        _ => SourceError::later(format!("{doing}: connection lost or server error")),
     }
 }
 
 fn broken(error: &SshError, doing: &str) -> SourceError {
     match error {
         SshError::IO(why) => SourceError::later(format!("{doing}: {}", why.kind())),
-        SshError::NoCommonAlgo { .. } => SourceError::never(format!("{doing}: both sides have no algorithm in common")),
-        _ => SourceError::later(format!("{doing}: the connection broke")),
+        SshError::NoCommonAlgo { .. } => {
+            SourceError::never(format!("{doing}: no SSH algorithm in common with the server"))
+        }
+        _ => SourceError::later(format!("{doing}: connection lost")),
     }
 }

@@ -105,7 +105,7 @@ async fn a_router_that_stops_ends_its_sync_and_leaves_it_due_for_another() {
     bench.syncs.stop.cancel();
     let record = ended(&bench).await;
     assert_eq!(record.outcome, Outcome::Failed);
-    assert!(record.message.contains("stops"), "{}", record.message);
+    assert!(record.message.contains("shutting down"), "{}", record.message);
     let registry = bench.registry();
     assert_eq!((registry.sync.next_ms, registry.active), (Some(1), None));
     bench.syncs.finish(Instant::now() + Duration::from_secs(1)).await;

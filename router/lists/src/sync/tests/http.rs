@@ -75,17 +75,22 @@ async fn a_server_that_fails_for_a_while_is_asked_again() {
 async fn a_body_that_is_cut_off_is_never_loaded() {
     // Cut at the end of a line, where a reader would see nothing.
     let cut_off = Reply::raw("HTTP/1.1 200 OK\r\nContent-Length: 24\r\n\r\n201,5550100\n");
-    fails(vec![cut_off], "after 3 tries", 3).await;
+    fails(vec![cut_off], "after 3 attempts", 3).await;
     let chunk = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nc\r\n201,5550100\n\r\n";
-    fails(vec![Reply::raw(chunk)], "the connection broke", 3).await;
+    fails(vec![Reply::raw(chunk)], "connection lost", 3).await;
     let no_length = Reply::raw("HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n201,5550100\n");
-    fails(vec![no_length], "does not say how long", 1).await;
+    fails(vec![no_length], "no Content-Length", 1).await;
 }
 
 #[tokio::test]
 async fn a_server_that_falls_silent_is_not_waited_for() {
-    fails(vec![Reply::silence_after("HTTP/1.1 200 OK\r\nContent-Length: 24\r\n\r\n201,55")], "silent", 3).await;
-    fails(vec![Reply::silence_after("")], "silent", 3).await;
+    fails(
+        vec![Reply::silence_after("HTTP/1.1 200 OK\r\nContent-Length: 24\r\n\r\n201,55")],
+        "timed out waiting for data",
+        3,
+    )
+    .await;
+    fails(vec![Reply::silence_after("")], "timed out waiting for data", 3).await;
 }
 
 #[tokio::test]
@@ -121,7 +126,7 @@ async fn redirects_are_followed_a_few_times_and_a_key_never_goes_elsewhere() {
 #[tokio::test]
 async fn a_file_beyond_the_limit_is_not_kept() {
     let large = "201,5550100\n".repeat(10_000);
-    fails(vec![Reply::file(&large)], "more than the 100000 bytes", 1).await;
+    fails(vec![Reply::file(&large)], "limit of 100000 bytes", 1).await;
 }
 
 #[tokio::test]

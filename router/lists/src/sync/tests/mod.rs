@@ -103,7 +103,7 @@ async fn files_put_into_a_folder_are_loaded_once_and_together() {
     let put = |name: &str, content: &str| std::fs::write(folder.path().join(name), content).expect("written");
     let bench = Bench::new(&format!("file://{}", folder.path().display()), options());
     let nothing = bench.sync().await;
-    assert_eq!((nothing.outcome, nothing.message.as_str()), (Outcome::Skipped, "there is no list yet"));
+    assert_eq!((nothing.outcome, nothing.message.as_str()), (Outcome::Skipped, "the source has no list yet"));
 
     put(&list_name("201"), LIST);
     put(&list_name("818"), "818,5550100\n");
@@ -114,7 +114,7 @@ async fn files_put_into_a_folder_are_loaded_once_and_together() {
 
     let again = bench.sync().await;
     assert_eq!(again.outcome, Outcome::Skipped, "{again:?}");
-    assert!(again.message.contains("has all that is there"), "{}", again.message);
+    assert!(again.message.contains("is up to date"), "{}", again.message);
 
     put(&list_name("201"), "201,5550101\n");
     let changed = bench.sync().await;
@@ -187,7 +187,7 @@ async fn all_change_lists_are_applied_in_their_order_and_a_gap_among_them_is_hel
     changes(5, &[(100, 'D'), (107, 'A')]);
     let held = bench.sync().await;
     assert_eq!((held.outcome, bench.numbers()), (Outcome::Held, 5), "{held:?}");
-    assert!(held.message.contains("changes may be missing"), "{}", held.message);
+    assert!(held.message.contains("a change list may be missing"), "{}", held.message);
     assert_eq!(bench.sync().await.outcome, Outcome::Skipped, "it waits, and is not loaded again");
     changes(6, &[(106, 'A')]);
     let joined = bench.sync().await;

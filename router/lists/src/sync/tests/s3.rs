@@ -56,9 +56,13 @@ async fn a_bucket_that_refuses_is_an_error_in_plain_words() {
     let bench = Bench::new("s3://others/federal", options_for(&server)).with_key("id:secret");
     let failed = bench.sync().await;
     assert_eq!(failed.outcome, Outcome::Failed);
-    assert!(failed.message.contains("it wants another key"), "{}", failed.message);
+    assert!(failed.message.contains("the key is wrong or missing"), "{}", failed.message);
     assert!(!failed.message.contains("secret"), "{}", failed.message);
     let no_pair = Bench::new("s3://lists/federal", options_for(&server)).with_key("secret");
     let failed = no_pair.sync().await;
-    assert!(failed.message.contains("a colon") && !failed.message.contains("secret,"), "{}", failed.message);
+    assert!(
+        failed.message.contains("ACCESS_KEY_ID:SECRET_ACCESS_KEY") && !failed.message.contains("secret,"),
+        "{}",
+        failed.message
+    );
 }

@@ -125,11 +125,11 @@ async fn strangers_on_either_side_are_refused() {
         assert_eq!(failed.outcome, Outcome::Failed);
         assert!(failed.message.contains(says), "{}", failed.message);
     };
-    says(server.options("stranger", "known"), "does not let this user in").await;
-    says(server.options("user", "nobody-known"), "not in the file of known hosts").await;
+    says(server.options("stranger", "known"), "rejected this user's key or password").await;
+    says(server.options("user", "nobody-known"), "not in the known hosts file").await;
     let other = std::fs::read_to_string(server.path("stranger.pub")).expect("a key");
     std::fs::write(server.path("changed"), format!("[127.0.0.1]:{} {other}", server.port)).expect("written");
-    says(server.options("user", "changed"), "another host key").await;
+    says(server.options("user", "changed"), "host key differs").await;
     std::fs::remove_dir(server.path("lists")).expect("removed");
-    says(server.options("user", "known"), "there is none").await;
+    says(server.options("user", "known"), "not found").await;
 }

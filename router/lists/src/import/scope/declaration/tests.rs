@@ -73,7 +73,7 @@ fn areas_outside_of_the_registrys_place_are_refused_whoever_names_them() {
         (said(&[], false), &["416"]),
     ] {
         let refused = covered(&federal, &header, areas, &[]).expect_err("elsewhere");
-        assert!(refused.contains("outside of US"), "{refused}");
+        assert!(refused.contains("outside this registry's jurisdiction, US"), "{refused}");
     }
     // Toll-free numbers, and an area code that no table knows.
     assert_eq!(covered(&federal, &said(&["800", "999"], false), &[], &[]), Ok((Some(2), Vec::new())));
