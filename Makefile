@@ -26,12 +26,12 @@ SEED ?= 1
 MINUTES ?= 1
 SEEDS ?= 3
 
-.PHONY: help setup areas build dist tools pgo demo test test-upgrade test-upgrade-offline api-test client-test test-console test-helm test-dashboards test-chart deb test-deb test-deb-image image compose-up test-image test-kubernetes lint deny bench bench-compare flame bench-growth bench-opt-outs bench-exemptions bench-audit bench-events bench-scaling bench-national instructions sim chaos chaos-smoke chaos-mutants fuzz nightly ci
+.PHONY: help setup areas build dist tools pgo demo test test-upgrade test-upgrade-offline api-test client-test test-console test-helm test-dashboards test-chart deb test-deb test-deb-image image compose-up test-image test-kubernetes lint reference deny bench bench-compare flame bench-growth bench-opt-outs bench-exemptions bench-audit bench-events bench-scaling bench-national instructions sim chaos chaos-smoke chaos-mutants fuzz nightly ci
 
-help:        ## say what there is
+help:        ## list the targets
 	@grep -E '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/:.*## +/\t/' | expand -t 22
 
-setup:       ## install what a build needs and this machine lacks: clang, libclang; build RocksDB
+setup:       ## install the build dependencies (clang, libclang) and build RocksDB
 	@tools/setup.sh
 	@tools/rocksdb.sh
 
@@ -41,13 +41,13 @@ build: setup ## build the binary
 dist: setup  ## build the binary for packages and images: dnc-cli alone, with link-time optimization
 	cargo build --profile dist --package dnc-cli --bin dnc --locked
 
-tools: setup ## build the binary and what measures and tries it: dnc-bench, dnc-chaos, dnc-sim
+tools: setup ## build dnc and the test tools: dnc-bench, dnc-chaos, dnc-sim
 	cargo build --release --workspace --bins
 
-pgo: tools   ## build a faster binary, guided by a profile of the bench's load; other targets take it as DNC=PATH
+pgo: tools   ## build a faster binary with profile-guided optimization; pass it to other targets as DNC=PATH
 	tools/pgo.sh
 
-demo: build  ## run a cluster, load the sample lists, check some numbers; stays up until Ctrl-C
+demo: build  ## start a cluster, load the sample lists and check some numbers; runs until Ctrl-C
 	DNC=$(DNC) tools/demo.sh
 
 # $(call run_tests,NEXTEST ARGUMENTS,CARGO TEST ARGUMENTS)
@@ -68,48 +68,48 @@ test-upgrade-offline: build ## upgrade a stopped cluster from the last release w
 	tools/released-binary.sh $(call last_release,false)
 	@$(call run_tests,--test all --run-ignored only upgrade::offline,--test all -- --ignored upgrade::offline)
 
-api-test: build ## hold a running router against its OpenAPI document: some minutes. EXAMPLES=50 to choose
+api-test: build ## test a running router against its OpenAPI document; takes minutes. Option: EXAMPLES=50
 	DNC=$(DNC) tools/schemathesis.sh
 
-client-test: build ## gRPC's own client by docs/grpc-service-config.json, against a router that is busy
+client-test: build ## test the standard gRPC client with docs/grpc-service-config.json against an overloaded router
 	DNC=$(DNC) "$$(tools/python.sh tools/grpc-client.txt)" tools/grpc_client.py
 
-test-console: build ## the console's types and lints, and its pages in Chromium; needs Node.js 20
+test-console: build ## lint and type-check the console, and test it in Chromium; needs Node.js 20
 	@tools/setup.sh --console
 	tests/console/run.sh lint
 	DNC=$(DNC) tests/console/run.sh test
 
-test-helm:   ## the chart by Helm's own engine, against Kubernetes' schemas; rules, alerts and runbooks
+test-helm:   ## test the Helm chart against the Kubernetes schemas, and the alert rules and runbooks
 	@tools/setup.sh --rules
 	cd helm/tests && "$$(../../tools/python.sh helm/tests/requirements.txt)" -m pytest -q -p no:cacheprovider --ignore=live --ignore=containers --ignore=kubernetes
 
-test-dashboards: build ## every expression of every dashboard, against a Prometheus that scrapes a cluster
+test-dashboards: build ## run every dashboard query against a Prometheus that scrapes a cluster
 	@tools/setup.sh --rules
 	cd helm/tests && DNC=$(abspath $(DNC)) "$$(../../tools/python.sh helm/tests/requirements.txt)" -m pytest -q -p no:cacheprovider --confcutdir=live live
 
-test-chart: $(BUILD_SHIPPED) ## the chart's pods as containers: replaced, grown, shrunk and started again under load; needs root
+test-chart: $(BUILD_SHIPPED) ## run the chart's pods as containers, and replace, scale and restart them under load; needs root
 	DNC=$(SHIPPED) helm/tests/containers.sh
 
-deb: $(BUILD_SHIPPED) ## the Debian package, from the binary of `make dist`. FAST=1 for a larger one in seconds
+deb: $(BUILD_SHIPPED) ## build the Debian package. FAST=1 builds a larger one in seconds
 	DNC=$(SHIPPED) deploy/debian/build.sh
 
-test-deb: $(BUILD_SHIPPED) ## the package on a clean Debian with systemd: install, use, upgrade, remove, purge; needs root
+test-deb: $(BUILD_SHIPPED) ## install, use, upgrade, remove and purge the package on a clean Debian with systemd; needs root
 	DNC=$(SHIPPED) tools/debian/test.sh
 
-test-deb-image: $(BUILD_SHIPPED) ## the image from the package alone; needs root
+test-deb-image: $(BUILD_SHIPPED) ## build and test the image that is made from the package; needs root
 	DNC=$(SHIPPED) tools/image/test-package.sh
 
-image: $(BUILD_SHIPPED) ## the image, from the binary of `make dist`
+image: $(BUILD_SHIPPED) ## build the container image
 	DNC=$(SHIPPED) deploy/image/build.sh
 
-compose-up: image ## a secured cluster of ten containers with Prometheus, on loopback; `docker compose -f deploy/compose.yml down -v` ends it
+compose-up: image ## start a secured cluster of 10 containers with Prometheus, on loopback; stop it with `docker compose -f deploy/compose.yml down -v`
 	DNC=$(SHIPPED) deploy/image/secrets.sh
 	docker compose --file deploy/compose.yml up --detach --wait
 
-test-image: $(BUILD_SHIPPED) ## the image and the Compose file, while containers are killed and cut off; needs root
+test-image: $(BUILD_SHIPPED) ## test the image and the Compose file while containers are killed and partitioned; needs root
 	DNC=$(SHIPPED) tools/image/test.sh
 
-test-kubernetes: $(BUILD_SHIPPED) ## the chart on a real Kubernetes on this machine, changed under load; needs root. Builds Kubernetes once
+test-kubernetes: $(BUILD_SHIPPED) ## test the chart under load on a local Kubernetes; needs root. Builds Kubernetes once
 	DNC=$(SHIPPED) tools/kubernetes/test.sh
 
 lint: setup  ## wording, formatting, clippy, and for new Python files ruff and mypy; warnings denied
@@ -119,13 +119,16 @@ lint: setup  ## wording, formatting, clippy, and for new Python files ruff and m
 	"$$(tools/python.sh tools/lint.txt)" -m ruff check --no-cache
 	"$$(tools/python.sh tools/lint.txt)" -m mypy --cache-dir=/dev/null
 
-deny:        ## hold licences and sources of all dependencies against deny.toml
+reference: setup ## regenerate docs/reference/ from the code; `make test` fails when it is out of date
+	UPDATE_EXPECT=1 cargo test --workspace --lib --bins reference_is_current
+
+deny:        ## check the licenses and sources of all dependencies against deny.toml
 	"$$(dirname "$$(tools/python.sh tools/cargo-deny.txt)")/cargo-deny" check bans licenses sources
 
-areas:       ## hold the table of area codes against its source. ARGS=--write to make it anew
+areas:       ## check the area code table against its source. ARGS=--write regenerates it
 	"$$(tools/python.sh tools/areas.txt)" tools/areas.py core/src/place/areas.txt $(ARGS)
 
-bench: build ## measure the parts, then a cluster in one process under load
+bench: build ## run the microbenchmarks, then load-test a single-process cluster
 	cargo bench --workspace
 	DNC=$(DNC) tools/bench.sh
 
@@ -134,63 +137,63 @@ bench-compare: tools ## compare a cluster with Redis, Valkey, PostgreSQL and ngi
 	DNC=$(DNC) tools/bench-compare.sh $(ARGS)
 
 flame: WORKS = packed_bulk stream unary
-flame: tools ## flame graphs of a cluster under load, into docs/; needs root. WORKS=stream to choose
+flame: tools ## write flame graphs of a cluster under load to docs/; needs root. Option: WORKS=stream
 	@tools/setup.sh --flame
 	DNC=$(DNC) tools/flame.sh $(WORKS)
 
-bench-growth: tools ## what a check, a number and an import cost with ever more numbers and nodes, into docs/capacity.md. Quarter of an hour
+bench-growth: tools ## measure check, memory and import cost as numbers and nodes grow, into docs/capacity.md; takes 15 minutes
 	DNC_TESTS_BINARY=$(DNC) $(BENCH) growth --json docs/growth.json --markdown docs/capacity.md
 
-bench-opt-outs: tools ## what opt-outs cost with ever more of them, into docs/capacity.md. Quarter of an hour; SIZES=100000,1000000 to choose
+bench-opt-outs: tools ## measure the cost of opt-outs as they grow, into docs/capacity.md; takes 15 minutes. Option: SIZES=100000,1000000
 	DNC_TESTS_BINARY=$(DNC) $(BENCH) opt-outs $(if $(SIZES),--sizes $(SIZES)) --svg docs/opt-outs.svg --markdown docs/capacity.md
 
 bench-exemptions: tools ## the same for exemptions
 	DNC_TESTS_BINARY=$(DNC) $(BENCH) opt-outs --kind exemptions $(if $(SIZES),--sizes $(SIZES)) --markdown docs/capacity.md
 
-bench-audit: tools ## what the audit log costs, by turns; then ten minutes of recorded checks, a router killed, the archive verified
+bench-audit: tools ## measure the audit log's overhead; then record checks for 10 minutes, kill a router and verify the archive
 	DNC_TESTS_BINARY=$(DNC) $(BENCH) --alone --audited --numbers 2000000 --rounds 9 --seconds 2
 	DNC=$(DNC) MINUTES=10 tools/bench-audit.sh
 
-bench-events: tools ## 5,000 subscribers: their cost, how soon they hear, and that none misses an event when its router is killed
+bench-events: tools ## measure cost and latency with 5,000 subscribers, and verify that none misses an event when its router is killed
 	ulimit -n "$$(ulimit -Hn)"; DNC_TESTS_BINARY=$(DNC) $(BENCH) events
 
-bench-scaling: tools ## what a second core, node and router bring, into docs/capacity.md; needs root
+bench-scaling: tools ## measure the gain from a second core, node and router, into docs/capacity.md; needs root
 	@tools/setup.sh --chaos
 	DNC_TESTS_BINARY=$(DNC) $(BENCH) scaling --markdown docs/capacity.md
 
-bench-national: tools ## the whole national registry on three replicas, into docs/performance.md. Takes 20 GB of disk for some minutes
+bench-national: tools ## measure a list the size of the National DNC Registry on 3 replicas, into docs/performance.md; needs 20 GB of disk
 	DNC_TESTS_BINARY=$(DNC) $(BENCH) national --markdown docs/performance.md
 
-instructions: setup ## count the instructions of the inner loops against docs/instructions.json. ARGS=--write to write them down
+instructions: setup ## compare the instruction counts of the inner loops with docs/instructions.json. ARGS=--write updates the file
 	@tools/setup.sh --count
 	cargo build --release --workspace --examples
 	@tools/instructions.py $(CARGO_TARGET_DIR)/release/examples/inner_loops docs/instructions.json $(ARGS)
 
 sim: SEEDS = 50
-sim: setup   ## a whole cluster in one thread and in simulated time, a seed decides all of it. SEEDS=1000 to choose
+sim: setup   ## run the deterministic simulation of a cluster. Option: SEEDS=1000
 	cargo build --release --workspace --bin dnc-sim
 	$(SIM) run --seeds $(SEEDS) --from $(SEED)
 
-chaos: tools ## every fault against a real cluster, each on its own; needs root. SEED=7 MINUTES=2 to choose
+chaos: tools ## run every chaos scenario against a real cluster; needs root. Options: SEED=7 MINUTES=2
 	@tools/setup.sh --chaos
 	DNC_TESTS_BINARY=$(DNC) $(CHAOS) run --scenario all --seed $(SEED) --minutes $(MINUTES)
 
 chaos-smoke: MINUTES = 0.5
-chaos-smoke: build ## a few of them, in less than five minutes; needs root. MINUTES=0 for one round of each
+chaos-smoke: build ## run a few chaos scenarios in under 5 minutes; needs root. MINUTES=0 runs one round of each
 	@tools/setup.sh --chaos
 	cargo build --release --workspace --bin dnc-chaos
 	DNC_TESTS_BINARY=$(DNC) $(CHAOS) run --scenario smoke --seed $(SEED) --minutes $(MINUTES)
 
 # The binary with the bugs is built first and put aside: what is called dnc in the end has none.
 chaos-mutants: override DNC = $(CARGO_TARGET_DIR)/release/dnc
-chaos-mutants: setup ## bugs planted on purpose, and which scenario finds each of them; needs root. SEEDS=3 to choose
+chaos-mutants: setup ## inject known bugs and report which scenario finds each; needs root. Option: SEEDS=3
 	@tools/setup.sh --chaos
 	cargo build --release --workspace --bin dnc --features dnc-cli/planted-bugs
 	cp $(DNC) $(DNC)-planted
 	cargo build --release --workspace --bins
 	DNC_TESTS_BINARY=$(DNC)-planted $(CHAOS) mutants --seeds $(SEEDS)
 
-fuzz: setup  ## run each fuzz target. FUZZ_SECONDS=600 to choose how long
+fuzz: setup  ## run each fuzz target. Option: FUZZ_SECONDS=600
 	tools/fuzz.sh $(FUZZ_SECONDS)
 
 nightly:     ## the checks that are too slow for CI: slow tests, upgrades, simulation, API, console, packages, chaos; hours, needs root
@@ -202,5 +205,5 @@ nightly:     ## the checks that are too slow for CI: slow tests, upgrades, simul
 	$(MAKE) fuzz
 	$(MAKE) chaos MINUTES=2
 
-ci:          ## what the continuous integration runs
+ci:          ## run the CI steps
 	.ci/run

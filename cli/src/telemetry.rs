@@ -31,8 +31,21 @@ pub const DEV: &str =
 /// Whose spans are traced, whatever is logged: our own, not those of the libraries below.
 const TRACED: [&str; 5] = ["dnc_router", "dnc_node", "dnc_meta", "dnc_meta_client", "dnc_consensus"];
 /// The crates that `dnc_router` is made of. Who names it in a filter means them too.
-const ROUTERS: [&str; 7] =
-    ["dnc_pipeline", "dnc_read", "dnc_cluster", "dnc_clock", "dnc_lists", "dnc_optouts", "dnc_admin"];
+const ROUTERS: [&str; 13] = [
+    "dnc_admin",
+    "dnc_audit",
+    "dnc_clock",
+    "dnc_cluster",
+    "dnc_events",
+    "dnc_files",
+    "dnc_keyring",
+    "dnc_lists",
+    "dnc_optouts",
+    "dnc_pipeline",
+    "dnc_read",
+    "dnc_remote",
+    "dnc_shortcut",
+];
 /// How long one export of traces may take.
 const EXPORT_LIMIT: Duration = Duration::from_secs(3);
 /// How long the last traces may take when the process ends: within the shutdown's own limit.
@@ -42,9 +55,9 @@ const FLUSH_LIMIT: Duration = Duration::from_secs(2);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum LogFormat {
-    /// For people.
+    /// Human-readable text.
     Text,
-    /// One object a line, for machines.
+    /// One JSON object per line.
     Json,
 }
 
@@ -90,7 +103,7 @@ pub fn start(options: Options) -> Result<Telemetry> {
         spans.with_filter(filter_fn(is_traced).with_max_level_hint(LevelFilter::DEBUG))
     });
     let lines = lines.with_filter(filter);
-    tracing_subscriber::registry().with(lines).with(spans).try_init().context("install the log")?;
+    tracing_subscriber::registry().with(lines).with(spans).try_init().context("initialize logging")?;
     Ok(Telemetry { traces })
 }
 
@@ -130,7 +143,7 @@ impl Telemetry {
         // It blocks its thread; the exporter's connection needs the others.
         let flushed = tokio::task::spawn_blocking(move || traces.shutdown_with_timeout(FLUSH_LIMIT)).await;
         if let Ok(Err(error)) = flushed {
-            tracing::warn!(%error, "the last traces were not sent");
+            tracing::warn!(%error, "failed to flush traces");
         }
     }
 }
@@ -154,10 +167,13 @@ mod tests {
     fn a_filter_for_the_router_holds_for_all_that_it_is_made_of() {
         assert_eq!(with_crates("info,dnc_node=debug"), "info,dnc_node=debug");
         let whole = with_crates("info, dnc_router=debug");
-        assert_eq!(
-            whole,
-            "dnc_pipeline=debug,dnc_read=debug,dnc_cluster=debug,dnc_clock=debug,dnc_lists=debug,dnc_optouts=debug,dnc_admin=debug,info, dnc_router=debug"
-        );
+        assert!(whole.ends_with(",info, dnc_router=debug"), "{whole}");
+        let router = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../router");
+        let crates = router.read_dir().unwrap().flatten().filter(|entry| entry.path().join("Cargo.toml").exists());
+        // `load` is the load generator of `dnc bench`.
+        for name in crates.map(|entry| entry.file_name()).filter(|name| name != "load") {
+            assert!(whole.contains(&format!("dnc_{}=debug,", name.display())), "{name:?} is not in {whole}");
+        }
         assert_eq!(with_crates("dnc_router::api=debug"), "dnc_router::api=debug");
     }
 

@@ -105,7 +105,7 @@ fn every_setting_of_the_example_files_exists_and_every_setting_is_in_them() {
         std::fs::write(&path, format!("no_such_setting = 1\n{text}")).unwrap();
         let said = refused(&[role, "--config", path.to_str().unwrap()], &[]);
         assert!(said.contains("unknown key `no_such_setting`"), "{said}");
-        let (_, keys) = said.trim().split_once("there are ").unwrap();
+        let (_, keys) = said.trim().split_once("valid keys: ").unwrap();
         for key in keys.split(", ") {
             let there = text.lines().any(|line| line.starts_with(&format!("{key} =")) || line == format!("[{key}]"));
             assert!(there, "{file} says nothing of {key}");
@@ -265,6 +265,14 @@ fn shells_and_man_are_told_of_all_commands() {
     assert!(dnc(&["man", "--to", folder.path().to_str().unwrap()], &[]).status.success());
     let page = std::fs::read_to_string(folder.path().join("dnc-suppress-add.1")).unwrap();
     assert!(page.contains("dnc suppress add 201"), "{page}");
+}
+
+#[test]
+fn help_lists_connection_flags_after_the_commands_own() {
+    let help = String::from_utf8(dnc(&["optout", "add", "--help"], &[]).stdout).unwrap();
+    let (own, connection) = help.split_once("\nConnection:").unwrap();
+    assert!(own.contains("--reason") && !own.contains("--key-file"), "{help}");
+    assert!(connection.contains("--key-file") && !connection.contains("--output"), "{help}");
 }
 
 #[test]

@@ -4,7 +4,7 @@ use clap::Command;
 
 const EXAMPLES: &str = include_str!("examples.txt");
 /// What the help of `dnc` itself ends with.
-const FIRST_STEPS: &str = "First steps:\n  dnc dev\n  dnc check 201-555-0100\n  dnc help import";
+const FIRST_STEPS: &str = "Getting started:\n  dnc dev\n  dnc check 201-555-0100\n  dnc help import";
 /// How many a command shows that has commands of its own.
 const SHOWN: usize = 4;
 

@@ -14,14 +14,14 @@ use crate::output;
 /// Arguments of `dnc completions`.
 #[derive(clap::Args)]
 pub struct Completions {
-    /// The shell that is to read them.
+    /// The shell to generate completions for.
     shell: Shell,
 }
 
 /// Arguments of `dnc man`.
 #[derive(clap::Args)]
 pub struct Man {
-    /// Write a page for each command into this folder. Without it, the page of `dnc` goes to standard output.
+    /// Write one page for each command to this directory. By default, the main page is printed to stdout.
     #[arg(long, value_name = "DIR")]
     to: Option<PathBuf>,
 }
@@ -29,7 +29,7 @@ pub struct Man {
 /// Arguments of `dnc version`.
 #[derive(clap::Args)]
 pub struct Version {
-    /// How to print it.
+    /// Output format.
     #[arg(short, long, value_enum, default_value_t = Output::Text)]
     output: Output,
 }
@@ -54,7 +54,7 @@ impl Man {
         match &self.to {
             Some(folder) => std::fs::create_dir_all(folder)
                 .and_then(|()| clap_mangen::generate_to(grammar(), folder))
-                .with_context(|| format!("write the pages into {}", folder.display()))?,
+                .with_context(|| format!("write the man pages to {}", folder.display()))?,
             None => {
                 let mut page = Vec::new();
                 clap_mangen::Man::new(grammar()).render(&mut page)?;

@@ -1,14 +1,16 @@
-//! What can be typed.
+//! Command-line arguments.
 
 mod examples;
 pub mod manual;
+#[cfg(test)]
+mod reference;
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{CommandFactory, Parser, Subcommand, ValueEnum};
 
-/// A distributed Do-Not-Call lookup cluster.
+/// A self-hosted Do-Not-Call service.
 #[derive(Parser)]
 #[command(name = "dnc", version, max_term_width = 100)]
 pub struct Args {
@@ -22,127 +24,132 @@ pub fn grammar() -> clap::Command {
     examples::added(Args::command())
 }
 
-/// The commands: servers first, then callers.
+/// Server commands first, then client commands.
 #[derive(Subcommand)]
 pub enum Command {
-    /// Run a whole cluster in this process, on loopback: three meta voters, three nodes, one router.
+    /// Run a complete cluster in one process, on loopback: 3 meta voters, 3 nodes and 1 router.
     Dev(crate::dev::Flags),
-    /// Run a voter of the meta group.
+    /// Run a meta voter, which stores cluster metadata.
     Meta(crate::roles::meta::Flags),
     /// Run a storage node.
     Node(crate::roles::node::Flags),
-    /// Run a router.
+    /// Run a router, which serves the API.
     Router(crate::roles::router::Flags),
-    /// Ask whether numbers may be called.
+    /// Check phone numbers against the Do-Not-Call lists.
     ///
-    /// Exit code 0: all are CLEAR, or what --expect says. 1: at least one is not. 2: at least one could not be checked.
+    /// Exit codes: 0 if all numbers are CLEAR (or match --expect), 1 if at least one is not, 2 if at least one could not be checked.
     Check(crate::commands::check::Check),
-    /// Load list files into a registry as a new version.
+    /// Import list files into a registry as a new version.
     Import(crate::commands::import::Import),
-    /// List, create, change and retire registries.
+    /// Manage registries, such as the National DNC Registry, state lists and litigator lists.
     Registry(crate::commands::registry::RegistryArgs),
-    /// Suppressions: numbers that must not be called, entry by entry.
+    /// Manage opt-outs: your internal DNC list.
     ///
-    /// Exit code 0: done. 1: done in part; what was not is named. 2: not done.
+    /// Exit codes: 0 on success, 1 on partial success (the output names what failed), 2 on failure.
+    #[command(visible_alias = "optout")]
     Suppress(crate::commands::suppress::SuppressArgs),
-    /// The audit log: find the records of checks, changes and calls; prove, verify and export them.
+    /// Search, prove, verify and export the audit log of checks, changes and calls.
     Audit(crate::commands::audit::AuditArgs),
-    /// Show events as they happen: opt-outs, lists, violations at the gate, checks.
+    /// Show events: opt-outs, list updates, gate violations and checks.
     Events(crate::commands::events::Events),
-    /// Send events to other systems, and take STOP messages from Twilio, Telnyx and Bandwidth.
+    /// Send events to other systems, and receive STOP messages from Twilio, Telnyx and Bandwidth.
     Webhook(crate::commands::webhook::WebhookArgs),
-    /// Bring registries into force at the gate step by step, and see what they would have stopped.
+    /// Enforce a registry at the gate gradually, and see which calls it would have blocked.
     Rollout(crate::commands::rollout::RolloutArgs),
-    /// Show what was checked in a period, which calls had no fitting check, and how old the lists were.
+    /// Show the compliance report for a period: checks, calls without a valid check, and list ages.
     Report(crate::commands::report::Report),
-    /// Show what is held now, and what was checked today.
+    /// Show the size of each list and today's check counts.
     Stats(crate::commands::report::StatsArgs),
-    /// Add, list and remove rules: patterns that list numbers without naming them.
+    /// Manage rules, which block all numbers that match a pattern.
     Rule(crate::commands::rule::RuleArgs),
-    /// Create, list and change tenants: which lists they are answered from, and which must cover a number.
+    /// Manage tenants: their registry subscriptions, required coverage and settings.
     Tenant(crate::commands::tenant::TenantArgs),
-    /// Create, list, rotate and revoke API keys: who may call, and what they may do.
+    /// Create, list, rotate and revoke API keys.
     Key(crate::commands::key::KeyArgs),
-    /// Exemptions: why a number may be called although a federal or state registry lists it.
+    /// Manage exemptions: an established business relationship (EBR) or written consent that overrides a federal or state listing.
     ///
-    /// Exit code 0: done. 1: done in part; what was not is named. 2: not done.
+    /// Exit codes: 0 on success, 1 on partial success (the output names what failed), 2 on failure.
     Exempt(crate::commands::exempt::ExemptArgs),
-    /// Open an export that was written with `--encrypt-with`. It needs no cluster.
+    /// Decrypt an export that was written with `--encrypt-with`. Works offline.
     Decrypt(crate::commands::encryption::Decrypt),
-    /// Erase what was said of a person: names, notes, proofs of what has ended; tell what stays, and why.
+    /// Erase the personal data stored with a number, and show what is retained and why.
     ///
-    /// Names, notes, sources and proofs go, and cannot be brought back. To repeat it is safe.
+    /// Permanently deletes names, notes, sources and the proofs of entries that are no longer active. It is safe to retry.
     Erase(crate::commands::erase::Erase),
-    /// Fetch lists from where they come from, now; show what came of syncs.
+    /// Download a registry's list from its source now, or show past syncs.
     ///
-    /// Exit code 0: started, or ended well. 1: a sync that was waited for failed or is held back, or was refused. 2: nothing was started.
+    /// Exit codes: 0 if the sync started or succeeded, 1 if a sync that the command waited for failed, was held or was rejected, 2 if no sync was started.
     Sync(crate::commands::sync::SyncArgs),
-    /// Show how the cluster stands, and why; move replicas; let nodes come and go.
+    /// Show cluster health, move replicas, and add or remove nodes.
     ///
-    /// Exit code 0: done, or healthy. 1: not healthy, or a plan that was waited for was cancelled. 2: not done.
+    /// Exit codes: 0 on success or if healthy, 1 if unhealthy or if a plan that the command waited for was canceled, 2 on failure.
     Cluster(crate::commands::cluster::ClusterArgs),
-    /// Show the cluster live: health, checks, nodes, shards, moves.
+    /// Show a live view of the cluster: health, checks, nodes, shards and replica moves.
     Top(crate::commands::cluster::top::Top),
-    /// Make, list, verify and restore backups: all that a cluster holds, in a folder or in object storage.
+    /// Create, list, verify and restore backups, in a directory or in object storage.
     Backup(crate::commands::backup::BackupArgs),
-    /// Make the certificates by which processes of a cluster know each other, and show them.
+    /// Create and inspect the cluster's mTLS certificates.
     Cert(crate::cert::CertArgs),
-    /// Save connections to clusters under names, and choose one.
+    /// Save named connections to clusters, and switch between them.
     Context(crate::connection::contexts::ContextArgs),
-    /// Ask a process whether it is ready, as a container's health check does.
+    /// Check whether a process is ready, for example as a container health check.
     ///
-    /// Exit code 0: it is. 1: it is not. 2: it does not answer.
+    /// Exit codes: 0 if ready, 1 if not ready, 2 if it does not respond.
     Health(crate::health::Health),
-    /// Write a list of made-up numbers, as long as the national registry if need be.
+    /// Generate a list of random numbers for testing, up to the size of the National DNC Registry.
     Generate(crate::generate::Generate),
-    /// Put load on routers and measure, or generate lists to load before.
+    /// Run a load test against routers, or generate the lists for one.
     Bench(crate::bench::BenchArgs),
-    /// Print the script by which a shell completes commands and flags.
+    /// Print a shell completion script.
     Completions(manual::Completions),
-    /// Write the man pages.
+    /// Generate the man pages.
     Man(manual::Man),
-    /// Show the release and the feature level of this program. Those of a cluster: `dnc cluster upgrade`.
+    /// Show this binary's version and feature level. For a cluster's, use `dnc cluster upgrade`.
     Version(manual::Version),
 }
 
-/// Where a command's routers are, and how it prints.
+/// The help heading of the connection flags, which follows a command's own flags.
+const CONNECTION: &str = "Connection";
+
+/// The connection and output flags of every client command.
 #[derive(clap::Args, Clone)]
 pub struct Caller {
-    /// Routers to ask; the next one is tried when one fails. Unless given, those of the context in use, or http://127.0.0.1:7400.
-    #[arg(long, value_name = "URL", env = "DNC_ROUTER", value_delimiter = ',')]
+    /// gRPC URLs of the routers, tried in order. Default: those of the current context, or http://127.0.0.1:7400.
+    #[arg(long, value_name = "URL", env = "DNC_ROUTER", value_delimiter = ',', help_heading = CONNECTION)]
     pub router: Vec<String>,
-    /// A saved connection (`dnc context`), in the place of routers.
-    #[arg(long, value_name = "NAME", env = "DNC_CONTEXT")]
+    /// A saved connection (see `dnc context`) to use instead of --router.
+    #[arg(long, value_name = "NAME", env = "DNC_CONTEXT", help_heading = CONNECTION)]
     pub context: Option<String>,
-    /// File with the CA that the certificates of routers at https://host:port are signed by.
-    #[arg(long, value_name = "FILE", env = "DNC_CA")]
+    /// CA certificate file for https:// routers.
+    #[arg(long, value_name = "FILE", env = "DNC_CA", help_heading = CONNECTION)]
     pub ca: Option<PathBuf>,
-    /// The tenant to call for. Unless given, the one whose API key it is, or else `default`.
-    #[arg(long, value_name = "NAME", env = "DNC_TENANT")]
+    /// The tenant to act for. Default: the API key's tenant, or `default`.
+    #[arg(long, value_name = "NAME", env = "DNC_TENANT", help_heading = CONNECTION)]
     pub tenant: Option<String>,
-    /// File with the API key to call with. Without it, the variable DNC_API_KEY may hold the key.
-    #[arg(long, value_name = "FILE", env = "DNC_KEY_FILE")]
+    /// File that contains the API key. Default: the key in the DNC_API_KEY environment variable.
+    #[arg(long, value_name = "FILE", env = "DNC_KEY_FILE", help_heading = CONNECTION)]
     pub key_file: Option<PathBuf>,
-    /// Seconds to wait for a router to take a connection. Raise it where a command is to outlast a router's restart.
-    #[arg(long, value_name = "S", env = "DNC_CONNECT_LIMIT", default_value = "1.5", value_parser = seconds)]
+    /// Connection timeout in seconds. Raise it to wait out a router restart.
+    #[arg(long, visible_alias = "connect-timeout", value_name = "SECONDS", env = "DNC_CONNECT_LIMIT")]
+    #[arg(default_value = "1.5", value_parser = seconds, help_heading = CONNECTION)]
     pub connect_limit: Duration,
-    /// How to print the answer.
-    #[arg(short, long, value_enum, default_value_t = Output::Text)]
+    /// Output format.
+    #[arg(short, long, value_enum, default_value_t = Output::Text, display_order = 900)]
     pub output: Output,
 }
 
 fn seconds(text: &str) -> Result<Duration, &'static str> {
     let seconds = text.parse().ok().filter(|seconds| (0.1..=3_600.0).contains(seconds));
-    seconds.map(Duration::from_secs_f64).ok_or("seconds, from 0.1 to 3600")
+    seconds.map(Duration::from_secs_f64).ok_or("expected seconds, from 0.1 to 3600")
 }
 
 /// How to print.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Output {
-    /// For people.
+    /// Human-readable text.
     Text,
-    /// For programs: each answer as one line of JSON.
+    /// One line of JSON for each response.
     Json,
-    /// The same, but a list as one line for each of its items.
+    /// JSON Lines: like json, but one line for each item of a list.
     Jsonl,
 }

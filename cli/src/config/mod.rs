@@ -107,7 +107,7 @@ impl Sources<'_> {
             None => Ok(()),
             Some(key) => {
                 let keys = known.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
-                bail!("unknown key `{key}` in the configuration file {shown}; there are {keys}")
+                bail!("unknown key `{key}` in the configuration file {shown}; valid keys: {keys}")
             }
         }
     }
@@ -145,7 +145,7 @@ impl<S: Provider> Provider for Only<'_, S> {
 impl Setting {
     /// The error that it is missing.
     pub fn missing(self) -> anyhow::Error {
-        anyhow!("a setting is missing: give {self}")
+        anyhow!("missing setting: set {self}")
     }
 }
 

@@ -33,39 +33,39 @@ pub struct ContextArgs {
 
 #[derive(Subcommand)]
 enum Act {
-    /// Save a connection under a name, in the place of one that has this name.
+    /// Save a connection, replacing any context with the same name.
     Save {
-        /// Its name.
+        /// Context name.
         name: String,
-        /// Its routers.
+        /// gRPC URLs of the routers.
         #[arg(long, value_name = "URL", value_delimiter = ',', required = true)]
         router: Vec<String>,
-        /// File with the CA that the routers' certificates are signed by.
+        /// CA certificate file for https:// routers.
         #[arg(long, value_name = "FILE")]
         ca: Option<PathBuf>,
-        /// The tenant to call for.
+        /// The tenant to act for.
         #[arg(long, value_name = "NAME")]
         tenant: Option<String>,
-        /// File with the API key. Its path is saved, not the key.
+        /// File that contains the API key. Only its path is saved.
         #[arg(long, value_name = "FILE")]
         key_file: Option<PathBuf>,
     },
-    /// Use a context for all commands that name neither a router nor another context.
+    /// Make a context the default for all commands.
     Use {
-        /// Its name.
+        /// Context name.
         name: String,
     },
-    /// Use none: commands go to the router on this machine.
+    /// Stop using a context. Commands then connect to http://127.0.0.1:7400.
     Leave,
-    /// List the contexts; the one in use has a star.
+    /// List the contexts. An asterisk marks the current one.
     List {
-        /// How to print them.
+        /// Output format.
         #[arg(short, long, value_enum, default_value_t = Output::Text)]
         output: Output,
     },
-    /// Forget a context. The files that it names stay.
+    /// Remove a context. Its key and CA files are not deleted.
     Remove {
-        /// Its name.
+        /// Context name.
         name: String,
     },
 }
@@ -79,15 +79,15 @@ pub fn run(asked: ContextArgs) -> Result<ExitCode> {
             let connection = Connection { routers: router, ca: absolute(ca)?, tenant, key_file: absolute(key_file)? };
             connection.client()?;
             all.contexts.insert(name.clone(), connection);
-            format!("{name} is saved; use it with --context {name}, or from now on: dnc context use {name}")
+            format!("saved {name}; use it with --context {name}, or make it the default: dnc context use {name}")
         }
         Act::Use { name } => {
             let routers = all.named(&name)?.routers.join(", ");
             all.current = Some(name);
             if std::env::var_os("DNC_ROUTER").is_some() {
-                output::note("DNC_ROUTER is set in this shell, and counts before it");
+                output::warning("DNC_ROUTER is set in this shell and overrides the context");
             }
-            format!("commands go to {routers}")
+            format!("commands now connect to {routers}")
         }
         Act::Leave => {
             all.current = None;
@@ -96,9 +96,9 @@ pub fn run(asked: ContextArgs) -> Result<ExitCode> {
         Act::Remove { name } => {
             all.named(&name)?;
             // Commands would go to another cluster without a word.
-            ensure!(all.current.as_ref() != Some(&name), "{name} is in use: `dnc context leave` first, or use another");
+            ensure!(all.current.as_ref() != Some(&name), "{name} is in use; run `dnc context leave` or switch to another first");
             all.contexts.remove(&name);
-            format!("{name} is removed")
+            format!("removed {name}")
         }
     };
     all.write()?;
@@ -132,7 +132,7 @@ impl Contexts {
     }
 
     fn write(&self) -> Result<()> {
-        let path = file().context("there is no place for contexts: set HOME or XDG_CONFIG_HOME")?;
+        let path = file().context("cannot locate the contexts file; set HOME or XDG_CONFIG_HOME")?;
         if let Some(folder) = path.parent() {
             std::fs::create_dir_all(folder).with_context(|| format!("create {}", folder.display()))?;
         }

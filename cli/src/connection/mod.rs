@@ -44,7 +44,7 @@ impl Connection {
         let told = Connection { routers: router, ca, tenant, key_file };
         // A context's key and tenant are for its own routers alone.
         if !told.routers.is_empty() {
-            ensure!(context.is_none(), "both a context and a router (--router, DNC_ROUTER) are named: leave one out");
+            ensure!(context.is_none(), "cannot use both a context and a router (--router, DNC_ROUTER); remove one of them");
             return Ok(told);
         }
         let usual = || Connection { routers: vec![USUAL_ROUTER.into()], ..Connection::default() };
@@ -91,7 +91,7 @@ impl Connection {
 fn warn_of_default_tenant() {
     static ONCE: std::sync::Once = std::sync::Once::new();
     ONCE.call_once(|| {
-        crate::output::note("warning: no tenant was given, so this is for the tenant `default`; name one with --tenant")
+        crate::output::note("warning: no tenant was given, so the tenant `default` is used; pass --tenant")
     });
 }
 
@@ -101,7 +101,7 @@ fn either<T: AsRef<OsStr> + PartialEq>(variable: &str, told: Option<T>, saved: O
         let is_variable = std::env::var_os(variable).is_some_and(|set| set == told.as_ref());
         ensure!(
             told == saved || !is_variable,
-            "{variable} says something else than the context: unset it, or use no context"
+            "{variable} conflicts with the context; unset it, or run `dnc context leave`"
         );
     }
     Ok(told.or(saved))

@@ -26,9 +26,9 @@ const TLS_ALERT: u8 = 21;
 enum Wrong {
     #[error("{0}")]
     Nobody(#[from] io::Error),
-    #[error("this port speaks REST; commands need the router's gRPC port, usually 7400")]
+    #[error("this is the REST port; use the router's gRPC port (default 7400)")]
     Rest,
-    #[error("this port speaks TLS; write https:// and name the CA with --ca")]
+    #[error("this port requires TLS; use https:// and pass the CA certificate with --ca")]
     Tls,
 }
 
@@ -65,8 +65,8 @@ pub fn any_router(routers: &[String], has_ca: bool, limit: Duration) -> Result<(
     let Some(wrongs) = wrongs.into_iter().collect::<Option<Vec<Wrong>>>() else { return Ok(()) };
     let tried: Vec<String> = routers.iter().zip(&wrongs).map(|(router, why)| format!("{router}: {why}")).collect();
     let advice =
-        "\nStart one (`dnc dev` runs a whole cluster here), or name yours with --router, DNC_ROUTER or `dnc context`.";
-    bail!("no router at {}{}", tried.join("; nor at "), if wrongs.iter().any(is_absent) { advice } else { "" })
+        "\nStart one (`dnc dev` runs a local cluster), or set its address with --router, DNC_ROUTER or `dnc context`.";
+    bail!("no router at {}{}", tried.join("; or at "), if wrongs.iter().any(is_absent) { advice } else { "" })
 }
 
 fn look(place: &str, is_tls: bool) -> Result<(), Wrong> {
