@@ -96,7 +96,10 @@ pub fn run(asked: ContextArgs) -> Result<ExitCode> {
         Act::Remove { name } => {
             all.named(&name)?;
             // Commands would go to another cluster without a word.
-            ensure!(all.current.as_ref() != Some(&name), "{name} is in use; run `dnc context leave` or switch to another first");
+            ensure!(
+                all.current.as_ref() != Some(&name),
+                "{name} is in use; run `dnc context leave` or switch to another first"
+            );
             all.contexts.remove(&name);
             format!("removed {name}")
         }

@@ -44,7 +44,10 @@ impl Connection {
         let told = Connection { routers: router, ca, tenant, key_file };
         // A context's key and tenant are for its own routers alone.
         if !told.routers.is_empty() {
-            ensure!(context.is_none(), "cannot use both a context and a router (--router, DNC_ROUTER); remove one of them");
+            ensure!(
+                context.is_none(),
+                "cannot use both a context and a router (--router, DNC_ROUTER); remove one of them"
+            );
             return Ok(told);
         }
         let usual = || Connection { routers: vec![USUAL_ROUTER.into()], ..Connection::default() };

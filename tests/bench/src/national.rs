@@ -46,24 +46,24 @@ pub async fn run(args: &NationalArgs) -> Result<()> {
     let rate = |took: Duration| format!("{:.1} million/s", args.numbers as f64 / took.as_secs_f64() / 1e6);
     lists::whole(&list, &file)?;
     let took = ours.load(&file).await?;
-    note(&ours, "the whole list, imported and active", took, rate(took))?;
+    note(&ours, "first import", took, rate(took))?;
     let asked = checks(&ours, &list).await?;
     lists::changed(&list, SEED, &file)?;
     let took = ours.load(&file).await?;
-    note(&ours, "a second list with 1 % changes, active", took, rate(took))?;
+    note(&ours, "second import, 1% changed", took, rate(took))?;
     lists::changes(&list, SEED, CHANGES, &file)?;
     let header = v1::ImportHeader { format: "change".into(), covers_everywhere: true, ..v1::ImportHeader::default() };
     let took = ours.import(header, &file).await?;
-    note(&ours, "a change list, active", took, format!("{} changes", thousands(CHANGES as f64)))?;
+    note(&ours, "change list import", took, format!("{} changes", thousands(CHANGES as f64)))?;
     let took = ours.restart().await?;
-    note(&ours, "all processes restarted, until all serve", took, String::new())?;
+    note(&ours, "restart of all processes", took, String::new())?;
     let took = ours.lose_node(0).await?;
-    note(&ours, "a node lost, and all of it on an empty one", took, String::new())?;
+    note(&ours, "rebuild of a lost node", took, String::new())?;
     ours.end()?;
     let mut section = format!("{} numbers. {}\n\n", thousands(args.numbers as f64), report::circumstances());
-    section.push_str("| what | time | rate | a node's memory | its peak | its disk | the router's peak |\n| --- | --- | --- | --- | --- | --- | --- |\n");
+    section.push_str("| step | time | rate | node memory | node peak | node disk | router peak |\n| --- | --- | --- | --- | --- | --- | --- |\n");
     lines.iter().for_each(|line| section.push_str(&format!("{line}\n")));
-    section.push_str(&format!("\nChecks after the first import, servers and load on the same cores: {asked}.\n"));
+    section.push_str(&format!("\nChecks after the first import, with servers and load on the same cores. {asked}.\n"));
     report::print(&section);
     match &args.markdown {
         Some(path) => report::replace(path, SECTION, &section),
@@ -74,14 +74,10 @@ pub async fn run(args: &NationalArgs) -> Result<()> {
 async fn checks(ours: &Ours, list: &NationalList) -> Result<String> {
     let mut drawn = Drawn::new(list, SEED);
     let mut said = Vec::new();
-    for (what, how) in [
-        ("packed bulks of 1,000", How::Packed(1_000)),
-        ("one number a call, 64 at a time", How::Unary(16)),
-        ("one after the other", How::Idle),
-    ] {
+    for (what, how) in [("PackedCheck of 1,000", How::Packed(1_000)), ("Check, 64 in flight", How::Unary(16))] {
         let rate = ours.ask(how, &mut drawn, WINDOW).await.with_context(|| format!("measure {what}"))?;
         let (p50, p99) = (rate.p50_us, rate.p99_us);
-        said.push(format!("{what} {} numbers/s (p50 {p50:.0} µs, p99 {p99:.0} µs)", thousands(rate.per_second)));
+        said.push(format!("{what}: {} numbers/s (p50 {p50:.0} µs, p99 {p99:.0} µs)", thousands(rate.per_second)));
     }
     Ok(said.join("; "))
 }

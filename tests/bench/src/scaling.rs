@@ -79,7 +79,7 @@ pub async fn run(args: &ScalingArgs) -> Result<()> {
     let mut drawn = Drawn::new(&list, SEED);
     let mut table = format!(
         "{} numbers; medians of {} rounds of {} s. {}\n\n\
-         | work | layout | numbers/s | against one core | processor time of routers, of nodes | modelled: no core shared |\n{}|\n",
+         | workload | layout | numbers/s | relative to one core | CPU time: routers, nodes | modeled without shared cores |\n{}|\n",
         thousands(args.numbers as f64),
         args.rounds,
         args.seconds,

@@ -13,7 +13,7 @@ pub fn svg(by_numbers: &[Point], by_nodes: &[Point]) -> String {
     let many: &[&str] = &["packed", "stream"];
     let single: &[&str] = &["unary"];
     let cost = |points, across: fn(&Point) -> f64, name, by_factors, works| Panel {
-        title: "processor time a number, µs",
+        title: "CPU per number, µs",
         across: name,
         by_factors,
         lines: costs(points, across, works),
@@ -24,8 +24,8 @@ pub fn svg(by_numbers: &[Point], by_nodes: &[Point]) -> String {
         cost(by_numbers, millions, "million numbers", true, single),
         cost(by_nodes, nodes, "nodes", false, many),
         cost(by_nodes, nodes, "nodes", false, single),
-        grows("memory of a node, MB", one("resident", |point| point.node.memory as f64 / 1e6)),
-        grows("import to acknowledgement, s", one("three replicas", |point| point.import_s)),
+        grows("node memory, MB", one("resident", |point| point.node.memory as f64 / 1e6)),
+        grows("import time, s", one("three replicas", |point| point.import_s)),
     ])
 }
 

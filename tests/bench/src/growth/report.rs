@@ -23,7 +23,7 @@ struct Figures<'a> {
 pub fn write(args: &GrowthArgs, by_numbers: &[Point], by_nodes: &[Point]) -> Result<()> {
     let circumstances = circumstances();
     let section = format!(
-        "{circumstances}\n\nEver more numbers on {NODES} nodes, each of which holds all of them:\n\n{}\nEver more nodes with {} numbers:\n\n{}",
+        "{circumstances}\n\nBy list size, on {NODES} nodes that each store all numbers:\n\n{}\nBy node count, with {} numbers:\n\n{}",
         table(by_numbers, |point| thousands(point.numbers as f64), "numbers"),
         thousands(NUMBERS as f64),
         table(by_nodes, |point| point.nodes.to_string(), "nodes"),
@@ -48,7 +48,7 @@ fn table(points: &[Point], of: impl Fn(&Point) -> String, what: &str) -> String 
         points.first().map_or_else(Vec::new, |point| point.checks.iter().map(|cost| cost.work).collect());
     let costs: String = works.iter().map(|work| format!(" {work}: router, nodes |")).collect();
     let mut text = format!(
-        "| {what} | import | million/s | restart | a node's memory | bytes a number held | its peak | its disk | router's peak | idle: router, nodes |{costs}\n"
+        "| {what} | import | million/s | restart | node memory | bytes per number | node peak | node disk | router peak | idle CPU: router, nodes |{costs}\n"
     );
     text.push_str(&"| --- ".repeat(10 + works.len()));
     text.push_str("|\n");
@@ -56,7 +56,7 @@ fn table(points: &[Point], of: impl Fn(&Point) -> String, what: &str) -> String 
         let costs: String =
             point.checks.iter().map(|cost| format!(" {:.2}, {:.2} µs |", cost.router_us, cost.nodes_us)).collect();
         text.push_str(&format!(
-            "| {} | {:.1} s | {:.1} | {:.1} s | {} MB | {:.2} | {} MB | {} MB | {} MB | {:.0} %, {:.0} % |{costs}\n",
+            "| {} | {:.1} s | {:.1} | {:.1} s | {} MB | {:.2} | {} MB | {} MB | {} MB | {:.0}%, {:.0}% |{costs}\n",
             of(point),
             point.import_s,
             point.numbers as f64 / point.import_s / 1e6,

@@ -27,7 +27,7 @@ pub fn write(args: &OptOutsArgs, points: &[Point]) -> Result<()> {
 
 fn table(name: &str, by: &str, points: &[Point]) -> String {
     let mut text = format!(
-        "| {name} | added in bulk | processor time for one | the same again | one alone: median, 99 % | one beside a bulk: median, 99 % | the bulk then | search by prefix, by {by} | export | check of another number, of one of them | a check alone: median, 99 % | beside a bulk | restart | a node's memory: peak, restarted | its disk |\n",
+        "| {name} | bulk add | CPU per entry | bulk add of duplicates | single add: p50, p99 | single add during a bulk add: p50, p99 | bulk rate during single adds | search by prefix, by {by} | export | CPU per check: miss, hit | check: p50, p99 | check during a bulk add: p50, p99 | restart | node memory: peak, after restart | node disk |\n",
     );
     text.push_str(&"| --- ".repeat(15));
     text.push_str("|\n");
@@ -65,17 +65,14 @@ fn svg(points: &[Point]) -> String {
     };
     let panel = |title, lines| Panel { title, across: "million entries", by_factors: true, lines };
     picture(&[
-        panel("added in bulk, thousand a second", vec![line("bulk", |point| point.bulk_per_second / 1e3)]),
+        panel("bulk add, thousands per second", vec![line("bulk", |point| point.bulk_per_second / 1e3)]),
         panel(
-            "one entry, 99 of 100 are faster, ms",
-            vec![line("alone", |point| point.alone.p99_ms), line("beside a bulk", |point| point.beside.p99_ms)],
+            "single add, p99, ms",
+            vec![line("alone", |point| point.alone.p99_ms), line("during a bulk add", |point| point.beside.p99_ms)],
         ),
+        panel("CPU per check, µs", vec![line("miss", |point| point.miss_us), line("hit", |point| point.hit_us)]),
         panel(
-            "processor time of a check, µs",
-            vec![line("other numbers", |point| point.miss_us), line("with an entry", |point| point.hit_us)],
-        ),
-        panel(
-            "memory of a node, MB",
+            "node memory, MB",
             vec![
                 line("peak", |point| point.node_peak as f64 / 1e6),
                 line("after a restart", |point| point.node_memory as f64 / 1e6),
