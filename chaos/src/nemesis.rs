@@ -32,13 +32,13 @@ const LEADERS_LIMIT: Duration = Duration::from_secs(30);
 const LEFT_LIMIT: Duration = Duration::from_secs(20);
 
 /// What a node logs once it has given its data up.
-const GIVEN_UP: &str = "the damaged data was moved aside";
+const GIVEN_UP: &str = "moved the corrupt data aside";
 
 /// What a node logs whose disk is full.
 const FULL: &str = "its disk is full";
 
 /// What a router logs that cannot reach the archive, and where that is meanwhile.
-const NOT_ARCHIVED: &str = "records are not archived";
+const NOT_ARCHIVED: &str = "failed to archive audit records";
 const AWAY: &str = "archive-away";
 
 /// An I/O error, as the kernel numbers it.
@@ -354,7 +354,7 @@ impl Nemesis {
                     let answer = http::get(http, "/readyz").await?;
                     let text = answer.text();
                     ensure!(
-                        answer.status == 200 && text.contains("it takes no writes"),
+                        answer.status == 200 && text.contains("it accepts no writes"),
                         "it says {}: {text}",
                         answer.status
                     );

@@ -130,7 +130,7 @@ fn a_taken_port_is_named_with_the_setting_that_changes_it() {
     let folder = tempfile::tempdir().unwrap();
     let data = folder.path().to_str().unwrap();
     let said = refused(&["dev", "--data-dir", data, "--grpc-listen", &taken], &[]);
-    assert!(said.contains(&taken) && said.contains("another process listens there"), "{said}");
+    assert!(said.contains(&taken) && said.contains("in use by another process"), "{said}");
     assert!(said.contains("--grpc-listen, DNC_GRPC_LISTEN"), "{said}");
 }
 
@@ -140,7 +140,7 @@ fn a_data_folder_that_cannot_be_written_is_named() {
     let file = folder.path().join("file");
     std::fs::write(&file, "").unwrap();
     let said = refused(&["dev", "--data-dir", file.to_str().unwrap()], &[]);
-    assert!(said.contains("data folder") && said.contains(file.to_str().unwrap()), "{said}");
+    assert!(said.contains("data directory") && said.contains(file.to_str().unwrap()), "{said}");
 }
 
 #[test]
@@ -155,10 +155,10 @@ fn a_data_folder_of_somebody_else_is_refused_in_those_words_and_left_as_it_is() 
     let node = ["node", "--meta", "127.0.0.1:1", "--data-dir", path];
     let dev = ["dev", "--data-dir", path];
     let cases: [(u32, &[&str], &str); 4] = [
-        (1, &voter, "belongs to node 6, and this is meta voter 1: start it with its own data folder"),
-        (1, &dev, "belongs to node 6, and this is a cluster of `dnc dev`: start it with"),
-        (9, &node, "was written by dnc 0.9.0, which is newer"),
-        (9, &voter, "was written by dnc 0.9.0, which is newer"),
+        (1, &voter, "belongs to node 6, but this process is meta voter 1: start it with its own data directory"),
+        (1, &dev, "belongs to node 6, but this process is a `dnc dev` cluster: start it with"),
+        (9, &node, "was written by dnc 0.9.0 in a format that this release"),
+        (9, &voter, "was written by dnc 0.9.0 in a format that this release"),
     ];
     for (format, arguments, why) in cases {
         std::fs::write(folder.path().join("dnc.owner"), mark(format)).unwrap();
@@ -198,14 +198,14 @@ fn a_server_that_others_reach_starts_with_tls_or_when_it_is_told_that_this_is_me
     }
     assert!(refused(&router, &[("DNC_AUTHENTICATION", "required")]).contains("it has no TLS. "));
 
-    let meant = logged(&node, &[("DNC_INSECURE", "true")], "whoever reaches 0.0.0.0:");
+    let meant = logged(&node, &[("DNC_INSECURE", "true")], "anyone who can reach 0.0.0.0:");
     assert!(meant.contains("WARN") && meant.contains("`insecure` is set"), "{meant}");
-    assert!(logged(&[&router[..], &["--insecure"]].concat(), &[], "whoever reaches").contains("WARN"));
+    assert!(logged(&[&router[..], &["--insecure"]].concat(), &[], "anyone who can reach").contains("WARN"));
 
     // It belongs to a cluster that ran like this before.
     std::fs::write(Path::new(data).join("dnc.owner"), JOINED).unwrap();
-    let goes_on = logged(&node, &[], "whoever reaches 0.0.0.0:");
-    assert!(goes_on.contains("WARN") && goes_on.contains("ran like this before"), "{goes_on}");
+    let goes_on = logged(&node, &[], "anyone who can reach 0.0.0.0:");
+    assert!(goes_on.contains("WARN") && goes_on.contains("already ran this way"), "{goes_on}");
 }
 
 #[test]
@@ -216,10 +216,10 @@ fn a_node_that_began_on_loopback_is_not_opened_by_another_address_alone() {
             ["--listen", listen, "--raft-listen=127.0.0.1:0", "--http-listen=127.0.0.1:0", "--advertise=127.0.0.1:1"];
         [["node", "--meta", "127.0.0.1:1", "--data-dir", folder.path().to_str().unwrap()], ports].concat()
     };
-    logged(&node("127.0.0.1:0"), &[], "node starts");
+    logged(&node("127.0.0.1:0"), &[], "starting node");
     std::fs::write(folder.path().join("dnc.owner"), JOINED).unwrap();
     assert!(refused(&node("0.0.0.0:0"), &[]).contains("--insecure"));
-    assert!(logged(&node("0.0.0.0:0"), &[("DNC_INSECURE", "true")], "whoever reaches").contains("`insecure` is set"));
+    assert!(logged(&node("0.0.0.0:0"), &[("DNC_INSECURE", "true")], "anyone who can reach").contains("`insecure` is set"));
 }
 
 #[test]
@@ -232,18 +232,18 @@ fn a_router_of_a_cluster_that_runs_in_the_clear_goes_on_in_it_and_a_protected_no
     let others = ["--http-listen=127.0.0.1:0", "--data-dir", folder.path().to_str().unwrap()];
     let mut voter = command(&[&voter[..], &others].concat(), &[]).stderr(Stdio::piped()).spawn().unwrap();
     let mut log = BufReader::new(voter.stderr.take().unwrap()).lines().map_while(Result::ok);
-    assert!(log.any(|line| line.contains("taking part in the meta group")));
+    assert!(log.any(|line| line.contains("joined the meta group")));
     let router = ["router", "--meta", &service, "--grpc-listen=0.0.0.0:0", "--http-listen=127.0.0.1:0"];
-    let goes_on = logged(&router, &[], "whoever reaches 0.0.0.0:");
+    let goes_on = logged(&router, &[], "anyone who can reach 0.0.0.0:");
     let protected = tempfile::tempdir().unwrap();
     std::fs::write(protected.path().join("dnc.protected"), "").unwrap();
     let node =
         ["node", "--meta", &service, "--data-dir", protected.path().to_str().unwrap(), "--advertise=127.0.0.1:1"];
     let ports = ["--listen=0.0.0.0:0", "--raft-listen=127.0.0.1:0", "--http-listen=127.0.0.1:0"];
-    let stays_closed = logged(&[&node[..], &ports].concat(), &[], "whoever reaches 0.0.0.0:");
+    let stays_closed = logged(&[&node[..], &ports].concat(), &[], "anyone who can reach 0.0.0.0:");
     voter.kill().and_then(|()| voter.wait()).unwrap();
     assert!(stays_closed.starts_with("error: "), "{stays_closed}");
-    assert!(goes_on.contains("WARN") && goes_on.contains("its cluster ran like this before"), "{goes_on}");
+    assert!(goes_on.contains("WARN") && goes_on.contains("its cluster already ran this way"), "{goes_on}");
 }
 
 #[test]

@@ -72,7 +72,7 @@ test('pasted numbers give a table, and CSV that no spreadsheet runs', '', async 
   await rowOf(tab, 'Results', '(201) 555-0150', 'CLEAR').waitFor();
   await rowOf(tab, 'Results', '<b>"x"</b>', 'INVALID').waitFor();
   await press(tab, `Details ${UNCOVERED}`);
-  await sees(tab, 'has no list of its area');
+  await sees(tab, 'has no list for this area code');
   const lines = (await downloaded(tab, 'Download CSV')).trim().split('\n');
   assert.deepEqual(
     lines.map((line) => line.split(',').slice(0, 4).join()),

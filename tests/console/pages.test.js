@@ -83,7 +83,7 @@ test(
     await openRegistry(tab, cluster, 'guarded');
     await fill(tab, { 'List date': day(20), 'Area codes covered': '201' });
     await drop(tab, 'wrong.txt', '2015550118\n2015550119\n');
-    await sees(tab, 'what answers now is newer');
+    await sees(tab, 'but the active version has data through');
     await press(tab, 'Load into guarded');
     await rowOf(tab, 'Versions', 'held', '2 added, 2 removed').waitFor();
     assert.equal(await cluster.verdict('2015550118'), 'CLEAR');
@@ -116,7 +116,7 @@ test('a version that is held is activated by force, after its objections are sho
   await go(tab, 'Lists');
   await press(tab, 'held');
   await press(tab, /^Activate version/);
-  await sees(tab.getByRole('dialog'), 'what answers now is newer');
+  await sees(tab.getByRole('dialog'), 'but the active version has data through');
   await agree(tab, 'Activate anyway');
   await sees(tab, 'of held is now active');
 });

@@ -160,7 +160,7 @@ boot
 
 say "from nothing to the first verdict"
 began="$(date +%s%3N)"
-says "nothing runs yet" apt install /srv/dnc.deb
+says "no service is running yet" apt install /srv/dnc.deb
 if runs dnc dnc-meta dnc-node dnc-router; then fail "the install has started a service"; fi
 inside systemctl --quiet enable --now dnc
 # It listens as soon as that returns.
@@ -206,7 +206,7 @@ says DNC_LOG_FORMAT=json cat "$root/etc/dnc/single.env"
 all_is_kept
 
 say "a remove stops it, and an install starts it again"
-says "data and keys stay" apt remove dnc
+says "data and keys were kept" apt remove dnc
 if runs dnc || [ -e "$root/usr/bin/dnc" ]; then fail "it is still there"; fi
 says "Setting up dnc" apt install /srv/dnc.deb
 runs dnc || fail "it does not run after the install"

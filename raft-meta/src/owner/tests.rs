@@ -61,12 +61,12 @@ fn a_folder_without_a_mark_is_known_by_its_store() {
     assert_eq!(cluster_of(node.path(), Owner::Node(None)), Some(CLUSTER));
     assert_eq!(
         refused(node.path(), Owner::Voter(2)),
-        "the data folder F belongs to node 6, and this is meta voter 2: start it with its own data folder, or with an empty \
-         one if it has none yet"
+        "data directory F belongs to node 6, but this process is meta voter 2: start it with its own data directory, \
+         or with an empty one if it has none yet"
     );
-    assert!(refused(voter.path(), Owner::Voter(3)).contains("belongs to meta voter 2, and this is meta voter 3"));
-    assert!(refused(voter.path(), Owner::Node(None)).contains("belongs to meta voter 2, and this is a node"));
-    assert!(refused(voter.path(), Owner::Dev).contains("and this is a cluster of `dnc dev`"));
+    assert!(refused(voter.path(), Owner::Voter(3)).contains("belongs to meta voter 2, but this process is meta voter 3"));
+    assert!(refused(voter.path(), Owner::Node(None)).contains("belongs to meta voter 2, but this process is a node"));
+    assert!(refused(voter.path(), Owner::Dev).contains("but this process is a `dnc dev` cluster"));
 }
 
 #[test]
@@ -101,8 +101,8 @@ fn a_folder_of_a_newer_release_is_refused_whatever_else_it_says() {
     fs::write(folder.path().join("dnc.owner"), r#"{"format":9,"release":"7.1.0","role":"witness"}"#).expect("written");
     for ours in [Owner::Voter(1), Owner::Node(None), Owner::Dev] {
         let why = refused(folder.path(), ours);
-        assert!(why.contains("written by dnc 7.1.0, which is newer"), "{why}");
-        assert!(why.ends_with("start dnc 7.1.0 with it"), "{why}");
+        assert!(why.contains("written by dnc 7.1.0 in a format that this release"), "{why}");
+        assert!(why.ends_with("start it with dnc 7.1.0"), "{why}");
     }
 }
 
@@ -118,10 +118,10 @@ fn what_is_no_store_is_known_by_what_lies_in_it() {
     fs::write(lost.path().join(NODE_CARD), "").expect("written");
     fs::write(empty.path().join("notes.txt"), "").expect("written");
     assert_eq!(cluster_of(dev.path(), Owner::Dev), None);
-    assert!(refused(dev.path(), Owner::Node(None)).contains("belongs to a cluster of `dnc dev`, and this is a node"));
-    assert!(refused(backups.path(), Owner::Node(None)).contains("holds backups, and this is a node: start"));
+    assert!(refused(dev.path(), Owner::Node(None)).contains("belongs to a `dnc dev` cluster, but this process is a node"));
+    assert!(refused(backups.path(), Owner::Node(None)).contains("contains backups, but this process is a node: start"));
     assert_eq!(cluster_of(lost.path(), Owner::Node(None)), None);
-    assert!(refused(lost.path(), Owner::Voter(1)).contains("belongs to a node, and this is meta voter 1"));
+    assert!(refused(lost.path(), Owner::Voter(1)).contains("belongs to a node, but this process is meta voter 1"));
     for ours in [Owner::Voter(1), Owner::Node(None), Owner::Dev] {
         assert_eq!(check(empty.path(), ours).expect("nobody's"), None);
         assert_eq!(check(&empty.path().join("not there"), ours).expect("nobody's"), None);

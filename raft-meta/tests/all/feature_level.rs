@@ -90,7 +90,7 @@ async fn a_voter_that_is_too_old_for_the_cluster_ends_in_those_words_and_changes
     for _ in 0..2 {
         let why = voters.ended(1).await?.expect_err("it is too old");
         ensure!(matches!(why, Error::TooOld(_)), "{why:?}");
-        ensure!(why.to_string().contains("is too old here: it knows feature level"), "{why}");
+        ensure!(why.to_string().contains("is too old: it supports feature level"), "{why}");
         voters.start(1)?;
     }
     ensure!(following.cache.get().catalog.level == LEVEL, "nobody was told of a level that is not there");

@@ -38,7 +38,9 @@ pub fn read(text: &str) -> Result<Commands> {
     let line = |line: &str| {
         let mut parts = line.split(" | ");
         let [words, flags, usage] = [parts.next(), parts.next(), parts.next()];
-        let usage = Usage::new(flags?.split_whitespace().map(str::to_owned).collect(), usage?);
+        // A wrapped description can start a line with "--wait,", which was then recorded as a flag.
+        let flags = flags?.split_whitespace().filter(|flag| !flag.ends_with(','));
+        let usage = Usage::new(flags.map(str::to_owned).collect(), usage?);
         Some((words?.replace(TOP, ""), usage))
     };
     text.lines().map(|text| line(text).with_context(|| format!("read the command {text:?}"))).collect()

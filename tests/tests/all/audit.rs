@@ -79,20 +79,20 @@ async fn a_call_is_explained_and_proven_without_a_cluster_and_a_witness_knows_an
     let history = ["CLEAR", "federal version", "opt_out_added", "added_by=agent-7", "c-1"];
     says(&cluster, &format!("audit history {number}"), 0, &history).await?;
     says(&cluster, "audit search --cluster", 0, &["audit_opened", "version_activated", "sync_ended"]).await?;
-    says(&cluster, "report --html report.html", 0, &["violations: opted_out", "c-1"]).await?;
+    says(&cluster, "report --html report.html", 0, &["Violations: opted_out", "c-1"]).await?;
     ensure!(std::fs::read_to_string(cluster.folder().join("report.html"))?.contains("<td>opted_out</td>"));
     says(&cluster, "audit export --kind checks", 0, &["id,at,event", &number]).await?;
-    says(&cluster, &format!("audit prove {number} proof.json"), 0, &["the proof of record"]).await?;
+    says(&cluster, &format!("audit prove {number} proof.json"), 0, &[": proof of record"]).await?;
     says(&cluster, &format!("audit erase {number}"), 0, &["3 records"]).await?;
     says(&cluster, &format!("audit history {number}"), 0, &["no records"]).await?;
-    let verified = says(&cluster, "audit verify", 0, &["is intact", "opened", "3 are erased"]).await?;
+    let verified = says(&cluster, "audit verify", 0, &["is intact", ", decrypted", "3 are erased"]).await?;
     ensure!(!verified.contains("gap"), "a router that ends in order leaves none: {verified}");
     let witnessed = cluster.folder().join(ARCHIVE).join("witnessed");
     until(LIMIT, "the witness to sign", || async { Ok(witnessed.exists().then_some(())) }).await?;
     cluster.kill_all()?;
 
     let with_keys = format!("--public-key {key} --witness {witness_key}");
-    let shown = ["the proof holds", &number, "CLEAR", "federal version", "auditor.example"];
+    let shown = ["the proof is valid", &number, "CLEAR", "federal version", "auditor.example"];
     says(&cluster, &format!("audit verify proof.json {with_keys}"), 0, &shown).await?;
     says(&cluster, &format!("audit verify {ARCHIVE} {with_keys} --since witness/checkpoint"), 0, &["is intact"])
         .await?;
@@ -100,7 +100,7 @@ async fn a_call_is_explained_and_proven_without_a_cluster_and_a_witness_knows_an
         .await?;
     let (proof, forged) = (cluster.folder().join("proof.json"), cluster.folder().join("forged.json"));
     std::fs::write(&forged, std::fs::read_to_string(&proof)?.replace("CLEAR", "LISTED"))?;
-    says(&cluster, &format!("audit verify forged.json --public-key {key}"), 1, &["does NOT hold"]).await?;
+    says(&cluster, &format!("audit verify forged.json --public-key {key}"), 1, &["is NOT valid"]).await?;
     for (file, holds) in [(proof, true), (forged, false)] {
         let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/verify_proof.py");
         let done = Command::new("python3").arg(script).arg(file).arg(key).output().await?;
@@ -150,7 +150,7 @@ async fn no_strict_answer_and_no_opt_out_lacks_its_record_when_all_processes_are
     let changed = all(records(&cluster, "kind=changes").await?, "phone_number");
     let once: BTreeSet<String> = changed.iter().cloned().collect();
     ensure!(opted_out.is_subset(&once) && once.len() == changed.len(), "{changed:?}");
-    let port = format!(":{} fell silent", cluster.routers[1].grpc.port());
+    let port = format!(":{} stopped reporting", cluster.routers[1].grpc.port());
     let verified = until(LIMIT, "the gap to be named", || async {
         Ok(Some(says(&cluster, "audit verify", 0, &[]).await?).filter(|said| said.contains(&port)))
     });
@@ -161,7 +161,7 @@ async fn no_strict_answer_and_no_opt_out_lacks_its_record_when_all_processes_are
         router.set_variable("DNC_AUDIT__PLACE", "");
         router.restart(READY_LIMIT).await?;
     }
-    says(&cluster, "audit close", 0, &["none is open"]).await?;
+    says(&cluster, "audit close", 0, &["not open"]).await?;
     ensure!(matches!(cluster.router(0).await?.check(number).await?, Verdict::Unknown(_)));
     cluster.passed()
 }
@@ -202,8 +202,8 @@ async fn an_erased_person_stays_erased_when_cluster_and_archive_are_restored_fro
     says(&cluster, &format!("audit history {erased}"), 0, &["no records"]).await?;
     says(&cluster, &format!("audit prove {other} proof.json"), 0, &[]).await?;
     let verify = format!("audit verify proof.json --public-key {}", archive.join("public-key").display());
-    says(&cluster, &verify, 0, &["the proof holds", &other.to_string(), "CLEAR"]).await?;
-    says(&cluster, "audit verify", 1, &["are erased, and the log says so of 0"]).await?;
+    says(&cluster, &verify, 0, &["the proof is valid", &other.to_string(), "CLEAR"]).await?;
+    says(&cluster, "audit verify", 1, &["erased records, but the log accounts for only 0"]).await?;
     cluster.passed()?;
     lost.passed()
 }

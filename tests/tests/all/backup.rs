@@ -383,7 +383,7 @@ async fn a_backup_made_under_writes_restores_into_a_cluster_of_another_size() ->
         let bad = url(&damaged(place.path(), &name, file, elsewhere.path())?);
         for act in ["verify", "restore"] {
             let why = refused(dnc(&target, &[act, &bad, &name])).await?;
-            ensure!(why.contains(file) && why.contains("damaged"), "{act}: {why}");
+            ensure!(why.contains(file) && why.contains("corrupt"), "{act}: {why}");
         }
     }
     ensure!(client(&target, "default")?.list_registries().await?.registries.len() == 2, "nothing was changed");
@@ -440,7 +440,7 @@ async fn an_interrupted_backup_is_none() -> Result<()> {
     let at = url(place.path());
     let cluster = SOURCE.start().await?;
     let missing = refused(dnc(&cluster, &["create", &url(&place.path().join("not-mounted"))])).await?;
-    ensure!(missing.contains("no such folder"), "{missing}");
+    ensure!(missing.contains("the directory does not exist"), "{missing}");
     // The catalog can be read, and no shard answers: it has begun, and does not go on.
     for node in &cluster.nodes {
         node.pause()?;
@@ -475,9 +475,9 @@ async fn an_interrupted_backup_is_none() -> Result<()> {
     ensure!(states == BTreeMap::from(expected), "{states:?}");
     for act in ["verify", "restore"] {
         let why = refused(dnc(&cluster, &[act, &at, &found])).await?;
-        ensure!(why.contains("not complete"), "{act}: {why}");
+        ensure!(why.contains("is incomplete"), "{act}: {why}");
         let why = refused(dnc(&cluster, &[act, &at, "20260101T000000Z-00000000"])).await?;
-        ensure!(why.contains("no backup"), "{act}: {why}");
+        ensure!(why.contains("was not found"), "{act}: {why}");
     }
     cluster.passed()
 }

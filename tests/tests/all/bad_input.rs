@@ -193,7 +193,7 @@ async fn lists_that_cannot_be_read_are_refused_whole() -> Result<()> {
         ("an archive cut off", &archive, zipped[..zipped.len() - 30].to_vec(), &[&archive]),
         ("a damaged archive", &archive, flipped(&zipped, zip_data(&text)), &["SAMPLE"]),
         ("a zip bomb", &archive, bomb, &["SAMPLE", "times the size"]),
-        ("a list that does not end", "endless.xml", endless.into_bytes(), &["endless.xml", "ends before"]),
+        ("a list that does not end", "endless.xml", endless.into_bytes(), &["endless.xml", "is truncated"]),
         ("a tag that does not end", "tag.xml", endless_tag.into_bytes(), &["tag.xml", "longer than"]),
         ("an unknown action", &text, b"9015550100,2026-08-29T08:00:00,X\n".to_vec(), &[&text]),
     ];
@@ -227,7 +227,7 @@ async fn what_an_import_or_a_suppression_cannot_be_made_with_is_refused() -> Res
 
     refused(router.import(into_registry("nowhere"), std::slice::from_ref(&file)).await, Code::NotFound, &["registry"])?;
     let live = router.import(into_registry("internal"), std::slice::from_ref(&file)).await;
-    refused(live, Code::FailedPrecondition, &["entry by entry"])?;
+    refused(live, Code::FailedPrecondition, &["cannot import a list into a registry of type internal"])?;
     refused(router.suppress(&number, "nowhere").await, Code::NotFound, &["registry"])?;
     refused(router.release(&number, "nowhere").await, Code::NotFound, &["registry"])?;
     refused(router.suppress(&number, "federal").await, Code::FailedPrecondition, &["lists"])?;

@@ -68,6 +68,6 @@ async fn a_router_whose_clock_is_behind_clears_no_number_by_a_list_that_is_too_o
     let told = status.problems.iter().find(|problem| problem.what.contains("clock"));
     ensure!(told.is_some_and(|told| told.what.contains("this router is 10 days behind")), "{:?}", status.problems);
     let log = slow.log_text()?;
-    ensure!(log.matches("a clock is 10 days behind").count() == 1, "it is logged once: {log}");
+    ensure!(log.matches("clock skew detected: 10 days behind").count() == 1, "it is logged once: {log}");
     cluster.passed()
 }

@@ -44,7 +44,7 @@ async fn an_erased_person_is_in_no_answer_and_stays_protected_when_all_processes
     for (arguments, words) in [
         (&["erase", &number, "--dry-run"][..], ["would be erased", "opt-out"]),
         (&["erase", &number], ["proofs", "backup"]),
-        (&["erase", &number], ["there is nothing to erase", "stays"]),
+        (&["erase", &number], ["there is nothing to erase", "kept  "]),
     ] {
         let done = run(&cluster, arguments).await?;
         let said = String::from_utf8_lossy(&done.stdout).into_owned();

@@ -264,7 +264,7 @@ async fn the_gate_passes_what_is_clear_or_in_shadow_tells_of_all_else_and_closes
     told(&["dnc.compliance.violation", &listed, "stopped=true", "call_id=c-1"]).await?;
     ensure!(sent().await?["subject"] == listed);
 
-    says(&cluster, "rollout set internal shadow", 2, &["always stop"]).await?;
+    says(&cluster, "rollout set internal shadow", 2, &["always enforced"]).await?;
     says(&cluster, "rollout set federal shadow", 0, &["NO call"]).await?;
     gate(&listed, 204, "LISTED").await?;
     told(&[&listed, "stopped=false"]).await?;
@@ -276,9 +276,9 @@ async fn the_gate_passes_what_is_clear_or_in_shadow_tells_of_all_else_and_closes
         until(LIMIT, "the counts", || async { Ok(Some(client.rollout(2).await?).filter(|it| it.stopped == 3)) })
             .await?;
     ensure!((counted.clear, counted.let_pass, counted.registries[0].let_pass) == (1, 1, 1), "{counted:?}");
-    says(&cluster, "rollout status", 0, &["federal", "shadow", "1 let pass"]).await?;
+    says(&cluster, "rollout status", 0, &["federal", "shadow", "1 allowed by a rollout"]).await?;
     says(&cluster, &format!("audit history {listed}"), 0, &["call_stopped", "call_let_pass"]).await?;
-    says(&cluster, "rollout set federal enforce", 0, &["stops all"]).await?;
+    says(&cluster, "rollout set federal enforce", 0, &["blocks all"]).await?;
     gate(&numbers.listed[1].to_string(), 403, "LISTED").await?;
 
     let layer =

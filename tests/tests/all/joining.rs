@@ -89,8 +89,8 @@ async fn a_tls_certificate_is_renewed_by_itself_and_one_that_has_ended_is_replac
     let token = fs::read_to_string(places.file("node"))?;
     // Made an hour ago, as it says: one that ends in a quarter of an hour, and one that has ended.
     for (valid, token, said) in [
-        (Duration::from_secs(900), "no token that is good any more", "the certificate of this process is renewed"),
-        (Duration::ZERO, token.as_str(), "has joined: a voter has issued its certificate"),
+        (Duration::from_secs(900), "no token that is good any more", "certificate renewed"),
+        (Duration::ZERO, token.as_str(), "has joined: a voter issued its certificate"),
     ] {
         fs::write(places.file("node"), token)?;
         let node = &mut cluster.nodes[0];
@@ -109,7 +109,7 @@ async fn a_tls_certificate_is_renewed_by_itself_and_one_that_has_ended_is_replac
     cluster.routers[0].terminate(NOTICE).await?;
     fs::remove_file(cluster.routers[0].data.join("certificate.pem"))?;
     cluster.routers[0].run()?;
-    says(&cluster.routers[0], "this is no join token of a router").await?;
+    says(&cluster.routers[0], "invalid join token for a router").await?;
     cluster.passed()
 }
 
@@ -125,12 +125,12 @@ async fn the_clusters_own_tls_ca_changes_under_load_without_a_failed_check_and_a
 
     replace(&trusted, &format!("{old}{new}"))?;
     for process in cluster.processes() {
-        says(process, "changed TLS files are in use").await?;
+        says(process, "reloaded the TLS files").await?;
     }
     fs::rename(next.file("ca.key"), places.file("ca.key"))?;
     replace(&trusted, &format!("{new}{old}"))?;
     for process in cluster.processes() {
-        says(process, "the certificate of this process is renewed").await?;
+        says(process, "certificate renewed").await?;
     }
     until(NOTICE, "certificates of the new CA everywhere", async || {
         let is_new = |line: &str| line.starts_with("dnc_certificate_of_first_ca") && line.ends_with(" 1");

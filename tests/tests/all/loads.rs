@@ -54,7 +54,7 @@ async fn no_ordinary_load_takes_a_number_off_that_the_newest_list_has() -> Resul
     router.import(federal(), &[full(9, 100..110)]).await?;
 
     // Last month's download again.
-    held(router.import(federal(), &[full(20, 100..109)]).await, "newer")?;
+    held(router.import(federal(), &[full(20, 100..109)]).await, "but the active version has data through")?;
     // A change list, the same once more, and an older one that was found later.
     router.import(federal(), &[changes(8, &[(100, 'D'), (110, 'A')])]).await?;
     router.import(federal(), &[changes(7, &[(100, 'A'), (111, 'A')])]).await?;
@@ -63,7 +63,7 @@ async fn no_ordinary_load_takes_a_number_off_that_the_newest_list_has() -> Resul
     all_are(&router, 100..112, Verdict::Listed).await?;
     // One is missing in between; then all that are left, at once.
     let later = changes(5, &[(101, 'D'), (113, 'A')]);
-    held(router.import(federal(), std::slice::from_ref(&later)).await, "changes may be missing")?;
+    held(router.import(federal(), std::slice::from_ref(&later)).await, "a change list may be missing")?;
     all_are(&router, [101], Verdict::Listed).await?;
     router.import(federal(), &[later, changes(6, &[(112, 'A')])]).await?;
     all_are(&router, (102..114).chain([100]), Verdict::Listed).await?;
@@ -73,17 +73,17 @@ async fn no_ordinary_load_takes_a_number_off_that_the_newest_list_has() -> Resul
     let header =
         v1::ImportHeader { covers: vec!["308".into(), "307".into()], list_date: day(4).to_string(), ..federal() };
     let plain = Upload::new("list.txt", full(4, 102..114).bytes);
-    held(router.import(header, &[plain]).await, "area 307: covered without one number")?;
+    held(router.import(header, &[plain]).await, "area code 307: the list has no numbers there")?;
 
     // This week's litigators over last week's, and a forgotten --registry.
     router.create_registry("litigators", "litigation").await?;
     let people = |lines: std::ops::Range<u16>| Upload::new("people.txt", full(0, lines).bytes);
     router.import(into_registry("litigators"), &[people(150..155)]).await?;
-    held(router.import(into_registry("litigators"), &[people(160..165)]).await, "5 of 5 numbers go")?;
+    held(router.import(into_registry("litigators"), &[people(160..165)]).await, "removes 5 of 5 numbers")?;
     let add = v1::ImportHeader { add: true, ..into_registry("litigators") };
     let added = router.import(add, &[people(160..165)]).await?;
     ensure!((added.added, added.dropped, added.numbers) == (5, 0, 10), "{added:?}");
-    held(router.import(federal(), &[full(3, 160..175)]).await, "numbers go")?;
+    held(router.import(federal(), &[full(3, 160..175)]).await, ": removes ")?;
     all_are(&router, (102..114).chain(150..155).chain(160..165), Verdict::Listed).await?;
 
     // Whoever means it says so, and it is told what was forced.

@@ -120,7 +120,7 @@ async fn the_replicas_of_a_lost_node_are_made_anew_elsewhere() -> Result<()> {
     std::fs::rename(&mislaid, &volume).context("find the data folder again")?;
     busy.cluster.nodes[2].run()?;
     let status = busy.cluster.nodes[2].ended(END_LIMIT).await?;
-    let told = busy.cluster.nodes[2].log_text()?.contains(&format!("the cluster has let node {lost} go"));
+    let told = busy.cluster.nodes[2].log_text()?.contains(&format!("node {lost}, which was removed"));
     ensure!(!status.success() && told, "it ended with {status}, and was told: {told}");
 
     // What comes back at its place is another node, and the only one that was made since.

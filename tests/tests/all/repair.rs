@@ -139,7 +139,7 @@ async fn a_damaged_node_keeps_its_data_while_a_shard_would_lose_its_majority_wit
         let repair = cluster.catalog().await?.moves.repairs.get(&before).copied();
         ensure!(matches!(repair, None | Some(Repair::Waiting)), "it was let go: {repair:?}");
         let mut logs = cluster.meta.iter().map(|voter| voter.log_text().unwrap_or_default());
-        Ok(logs.any(|log| log.contains("has no majority of whole replicas without it")).then_some(()))
+        Ok(logs.any(|log| log.contains("has no quorum of undamaged replicas without this node")).then_some(()))
     })
     .await?;
     ensure!(cluster.nodes[0].is_running(), "it waits, it does not end");

@@ -137,9 +137,9 @@ async fn no_spelling_of_a_brand_or_campaign_escapes_an_opt_out() -> Result<()> {
 async fn lists_do_not_look_fresher_than_they_are_and_litigators_added_by_hand_stay() -> Result<()> {
     let office = Office::open().await?;
     let again = format!("import federal.txt --covers 312 --list-date {} --force", ago(0));
-    office.says(&again, &format!("same bytes as the list of {}", ago(20)))?;
+    office.says(&again, &format!("identical to the list dated {}", ago(20)))?;
     ensure!(office.check(ANN, "clear")?.contains(&ago(20).to_string()));
-    office.says(&format!("{again} --confirm-unchanged"), &format!("list of {}", ago(0)))?;
+    office.says(&format!("{again} --confirm-unchanged"), &format!(", dated {}", ago(0)))?;
     office
         .rejects(&format!("import federal.txt --covers 312 --list-date {} --confirm-unchanged", ago(-9)), "future")?;
 
@@ -147,7 +147,7 @@ async fn lists_do_not_look_fresher_than_they_are_and_litigators_added_by_hand_st
     office.rejects(&format!("import il_Q1_2024.txt --covers 312 --list-date {}", ago(0)), "2024-03-31")?;
     office.run("registry create undated --type litigation")?;
     office.run(&format!("import federal.txt --registry undated --list-date {}", ago(9)))?;
-    office.says("import federal.txt --registry undated", "same bytes")?;
+    office.says("import federal.txt --registry undated", "identical to the list dated")?;
 
     office.run("registry create plaintiffs --type litigation")?;
     let load = |name: &str, text: &str, flags: &str| {

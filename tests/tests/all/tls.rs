@@ -137,7 +137,7 @@ async fn a_tls_cluster_imports_checks_and_takes_opt_outs_and_speaks_with_nobody_
         "{checked:?}"
     );
     let status = String::from_utf8(run(&cluster, &["cluster", "status"]).await?.stdout)?;
-    ensure!(status.contains("certificates: the first ends 20"), "{status}");
+    ensure!(status.contains("certificates: the first expires on 20"), "{status}");
     let plain = Client::new(cluster.router_urls())?;
     ensure!(check(&plain, &clear).await.is_err(), "a router answers in the clear");
     cluster.passed()
@@ -232,13 +232,13 @@ async fn with_a_tls_certificate_of_a_node_one_is_no_other_node_and_no_router() -
     flags.for_each(|(flag, path)| arguments.extend([flag.to_owned(), path.display().to_string()]));
     let refused = run(&cluster, &arguments.iter().map(String::as_str).collect::<Vec<_>>()).await?;
     let said = String::from_utf8_lossy(&refused.stderr);
-    ensure!(said.contains("tls.cert is that of dnc://tests/node/node-0, and this process is a router"), "{said}");
+    ensure!(said.contains("tls.cert identifies dnc://tests/node/node-0, but this process is a router"), "{said}");
 
     let victim = cluster.nodes[1].grpc.to_string();
     cluster.nodes[0].terminate(NOTICE).await?;
     cluster.nodes[0].set_flag("--advertise", &victim)?;
     cluster.nodes[0].run()?;
-    says(&cluster.nodes[0], &format!("cannot speak for the node at {victim}")).await?;
+    says(&cluster.nodes[0], &format!("cannot act for the node at {victim}")).await?;
     drop(places);
     cluster.passed()
 }
@@ -252,7 +252,7 @@ async fn a_process_with_a_tls_certificate_of_a_foreign_ca_stays_outside_and_says
     trust(&data, &[&foreign])?;
     certify(process, &data, &foreign, 20)?;
     cluster.routers[0].run()?;
-    says(&cluster.routers[0], "its certificate is signed by no CA that is trusted here (tls.ca)").await?;
+    says(&cluster.routers[0], "the peer's certificate is not signed by a trusted CA (tls.ca)").await?;
     if cluster.routers[0].get("/readyz").await?.status == 200 {
         bail!("it is ready without having heard of the cluster");
     }

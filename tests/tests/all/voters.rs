@@ -46,11 +46,11 @@ async fn voters_that_lose_their_folders_one_after_the_other_begin_anew_and_decid
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_voter_with_its_data_is_never_displaced_and_one_that_was_replaced_is_refused() -> Result<()> {
     let mut ruled = Ruled::start().await?;
-    for (voter, why) in [(2, "it takes part with the data folder that it has"), (4, "there is no meta voter 4")] {
+    for (voter, why) in [(2, "it is voting with its current data directory"), (4, "there is no meta voter 4")] {
         ruled.refused(voter, why).await?;
     }
     ruled.cluster.meta[1].kill9()?;
-    ruled.refused(2, "start it with an empty data folder first").await?;
+    ruled.refused(2, "start it with an empty data directory first").await?;
 
     // Its data is only away.
     let (data, aside) = (ruled.cluster.meta[1].data.clone(), ruled.aside("before"));
@@ -125,8 +125,8 @@ async fn a_group_grows_to_five_shrinks_to_three_and_goes_on_without_those_who_fo
 /// Whether the life of a voter that ended with these words had been ready.
 fn ready_after(log: &str, end: &str) -> bool {
     let before = &log[..log.find(end).unwrap_or(log.len())];
-    let life = &before[before.rfind("meta voter starts").unwrap_or(0)..];
-    life.contains("the meta voter is ready")
+    let life = &before[before.rfind("starting meta voter").unwrap_or(0)..];
+    life.contains("meta voter is ready")
 }
 
 // === impl Ruled ===
@@ -177,7 +177,7 @@ impl Ruled {
         until(READY_LIMIT, "the status to say what to do", || async {
             let problems = client.cluster_status().await?.problems;
             let told =
-                problems.iter().any(|p| p.what.contains("has lost its data folder") && p.advice.contains(&command));
+                problems.iter().any(|p| p.what.contains("lost its data directory") && p.advice.contains(&command));
             if told { Ok(Some(())) } else { bail!("{problems:?}") }
         })
         .await?;

@@ -321,7 +321,7 @@ mod tests {
     #[test]
     fn a_last_line_that_may_have_lost_its_end_date_refuses_the_file() {
         let text = "phone,purchase_date,expires_at\n2015550100,2026-05-01,\n2015550101,2026-05-01,";
-        assert!(read(text, &asked()).unwrap_err().contains("line 3: the last line may be cut off"));
+        assert!(read(text, &asked()).unwrap_err().contains("line 3: the last line may be truncated"));
         assert_eq!(read(&format!("{text}\n"), &asked()).unwrap().len(), 2);
         assert_eq!(read("phone,purchase_date\n2015550100,2026-05-01", &asked()).unwrap().len(), 1);
     }

@@ -113,7 +113,7 @@ async fn a_check_channel_goes_by_a_version_that_both_ends_speak_or_is_refused() 
         };
         match (timeout(LONG, answer).await.expect("in time"), taken) {
             (Ok(version), taken) => assert_eq!(Some(version), taken),
-            (Err(refused), None) => assert!(refused.message().contains("its caller speaks 8-9"), "{refused}"),
+            (Err(refused), None) => assert!(refused.message().contains("its peer supports 8-9"), "{refused}"),
             (Err(refused), Some(_)) => panic!("{refused}"),
         }
     }

@@ -177,7 +177,7 @@ mod tests {
         let picture = ClusterSnapshot::new(&catalog, &stand.nodes);
         let why = outlook(&picture, &wanted(3, Duty::Draining)).err().expect("nobody is left").to_string();
         assert!(
-            why.contains("node 4 does not answer") && why.contains("node 1 holds a replica of it already"),
+            why.contains("node 4 is not responding") && why.contains("node 1 already has a replica of it"),
             "{why}"
         );
     }

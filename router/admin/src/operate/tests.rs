@@ -70,7 +70,7 @@ async fn a_drain_without_a_place_for_a_replica_is_refused_by_node_and_changes_no
     let before = fake.known().catalog.clone();
     let why = operators.drain(drain(3)).await.expect_err("nobody is left");
     assert_eq!(why.kind(), Kind::Precondition);
-    assert!(why.to_string().contains("node 1 holds a replica of it already, node 2 holds"), "{why}");
+    assert!(why.to_string().contains("node 1 already has a replica of it, node 2 already has"), "{why}");
     let asked = v1::PreviewPlanRequest { leaving: vec![3], ..v1::PreviewPlanRequest::default() };
     assert!(matches!(operators.preview(asked).await, Err(Error::Impossible(_))));
     assert_eq!(operators.drain(drain(9)).await.expect_err("none").kind(), Kind::NotFound);

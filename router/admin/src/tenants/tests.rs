@@ -74,7 +74,7 @@ async fn countries_and_states_stand_for_their_areas() {
     let elsewhere = new("other", holds(vec![some("federal", &["CA"])]));
     let refused =
         tenants.create(&admin(), elsewhere).await.expect_err("Canada is not in the American list").to_string();
-    assert!(refused.contains("outside of US") && refused.contains("US-CA"), "{refused}");
+    assert!(refused.contains("outside this registry's jurisdiction, US") && refused.contains("US-CA"), "{refused}");
 }
 
 #[tokio::test]
@@ -164,6 +164,6 @@ async fn what_cannot_be_held_or_required_is_refused() {
     };
     assert_eq!(tenants.create(&admin(), live).await.expect_err("covers nothing").kind(), Kind::Precondition);
     let bad = tenants.create(&admin(), new("A b", None)).await.expect_err("a name");
-    assert!(bad.to_string().contains("a tenant's name"), "{bad}");
+    assert!(bad.to_string().contains("a tenant name"), "{bad}");
     assert_eq!(tenants.get("acme").await.expect_err("none").kind(), Kind::NotFound);
 }

@@ -85,7 +85,7 @@ async fn a_plan_that_cannot_work_is_a_problem_with_the_reason_per_node() {
     let asked = json!({"leaving": [3, 4]});
     let problem = expect_problem(&fake, post(&at("plan"), &asked), StatusCode::CONFLICT).await;
     let detail = problem["detail"].as_str().expect("text");
-    assert!(detail.contains("node 1 holds a replica of it already") && detail.contains("node 4 is being drained"));
+    assert!(detail.contains("node 1 already has a replica of it") && detail.contains("node 4 is being drained"));
 }
 
 #[tokio::test]
