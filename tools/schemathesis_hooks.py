@@ -205,7 +205,7 @@ def registry(fields):
 
 def at_home(areas):
     """The federal list of the United States speaks for no other country."""
-    return [area for area in areas if area != "CA"] or ["US"] if isinstance(areas, list) else areas
+    return [area for area in areas if not area.upper().startswith("CA")] or ["US"] if isinstance(areas, list) else areas
 
 
 def terms(fields):

@@ -15,6 +15,7 @@ mod folder;
 mod generate;
 mod health;
 mod listen;
+mod metric_catalog;
 mod mistyped;
 mod output;
 mod panics;

@@ -1,15 +1,17 @@
-//! A name that nothing has: which one it was, and the nearest that there is.
+//! Adds the mistyped name, and the closest existing one, to the error of a command.
 //!
-//! Routers do not repeat a name, which could be a phone number, nor tell of others, which a key may not be allowed to see. So they
-//! are listed here, with the caller's own key.
+//! Routers do not echo a name, which could be a phone number, or list others, which the key may not be allowed to see. So after a
+//! `NOT_FOUND` or `INVALID_ARGUMENT` status, the names are listed here with the user's own key and compared with the arguments.
 
 use std::time::Duration;
 
 use anyhow::{Error, anyhow};
 use clap::{ArgMatches, FromArgMatches};
 use dnc_client::Client;
+use tonic::Code;
 
 use crate::args::Caller;
+use crate::commands::Rejection;
 use crate::connection::Connection;
 
 /// Time to list the names that there are.
@@ -28,20 +30,32 @@ enum Kind {
     Webhook,
 }
 
-/// The error of a command; if it is about a name that was typed, with that name and the nearest one.
+/// The error of a command, with the name that does not exist if an argument has one.
 pub async fn explained(error: Error, typed: &ArgMatches) -> Error {
-    about_a_name(&error, typed).await.map_or(error, |sentence| anyhow!(sentence))
+    let code = error.downcast_ref::<Rejection>().map(|rejection| rejection.code);
+    if !matches!(code, Some(Code::NotFound | Code::InvalidArgument)) {
+        return error;
+    }
+    for kind in [Kind::Tenant, Kind::Registry, Kind::Webhook] {
+        let Some(hint) = unknown_name(kind, typed).await else { continue };
+        return match code {
+            Some(Code::NotFound) if error.chain().count() == 1 => anyhow!(hint),
+            Some(Code::NotFound) => anyhow!("{error}: {hint}"),
+            // Something else may be invalid too.
+            _ => anyhow!("{error:#}\nhint: {hint}"),
+        };
+    }
+    error
 }
 
-async fn about_a_name(error: &Error, typed: &ArgMatches) -> Option<String> {
-    let said = error.root_cause().to_string();
-    let kind = [Kind::Registry, Kind::Tenant, Kind::Webhook].into_iter().find(|kind| kind.is_missing_in(&said))?;
+/// A message about the first argument that names a `kind` that the router does not list.
+async fn unknown_name(kind: Kind, typed: &ArgMatches) -> Option<String> {
     let (command, _) = typed.subcommand()?;
-    let flags = std::iter::successors(Some(typed), |flags| Some(flags.subcommand()?.1)).last()?;
-    // The arguments that name one: `name` does so in the commands of its own kind.
-    let own = (command == kind.word()).then_some("name");
+    let (action, flags) = std::iter::successors(typed.subcommand(), |(_, flags)| flags.subcommand()).last()?;
+    let is_new = matches!(action, "create" | "add" | "add-inbound");
+    let own = (command == kind.word() && !is_new).then_some("name");
     let named = |id: &&str| flags.try_get_many::<String>(id).ok().flatten().into_iter().flatten().cloned();
-    // `--holds` and `--requires` have areas behind the name, and words that are none.
+    // `--holds` and `--requires` take area codes after the name, or a keyword instead of it.
     let name =
         |text: String| text.split('=').next().map(String::from).filter(|name| !NO_NAMES.contains(&name.as_str()));
     let mut names: Vec<String> = kind.flags().iter().chain(&own).flat_map(named).filter_map(name).collect();
@@ -49,15 +63,11 @@ async fn about_a_name(error: &Error, typed: &ArgMatches) -> Option<String> {
     if let Kind::Tenant = kind {
         names.splice(..0, connection.tenant.take());
     }
-    let known = tokio::time::timeout(LIMIT, kind.names(&connection.open(LIMIT).ok()?)).await;
-    let known = known.ok().and_then(Result::ok).unwrap_or_default();
-    let name = match &names[..] {
-        [name] if !known.contains(name) => name,
-        names => names.iter().find(|name| !known.is_empty() && !known.contains(name))?,
-    };
-    let may_be_a_number = name.bytes().filter(u8::is_ascii_digit).count() >= 7;
-    let doing = if error.chain().count() > 1 { format!("{error}: ") } else { String::new() };
-    (!may_be_a_number).then(|| format!("{doing}{}", sentence(kind.word(), name, &known)))
+    // Digits alone are an ID, and 7 or more could be a phone number.
+    names.retain(|name| name.bytes().filter(u8::is_ascii_digit).count() < name.len().min(7));
+    names.first()?;
+    let known = tokio::time::timeout(LIMIT, kind.names(&connection.open(LIMIT).ok()?)).await.ok()?.ok()?;
+    names.iter().find(|name| !known.contains(name)).map(|name| sentence(kind.word(), name, &known))
 }
 
 /// Says that there is no such thing, and what there is.
@@ -66,7 +76,7 @@ pub fn sentence(what: &str, name: &str, known: &[String]) -> String {
     let nearest = known.iter().max_by(|one, other| likeness(one).total_cmp(&likeness(other)));
     let hint = match nearest {
         Some(nearest) if likeness(nearest) >= ALIKE => format!("; did you mean {nearest:?}?"),
-        Some(_) if known.len() <= LISTED => format!("; there are: {}", known.join(", ")),
+        Some(_) if known.len() <= LISTED => format!("; choose from: {}", known.join(", ")),
         Some(_) => format!("; see `dnc {what} list`"),
         None => String::new(),
     };
@@ -87,16 +97,10 @@ impl Kind {
     /// The arguments that name one in any command. `--tenant` is the connection's.
     fn flags(self) -> &'static [&'static str] {
         match self {
-            Kind::Registry => &["registry", "holds", "requires", "drops"],
+            Kind::Registry => &["registry", "holds", "requires", "drops", "declines"],
             Kind::Tenant => &["owner"],
             Kind::Webhook => &[],
         }
-    }
-
-    fn is_missing_in(self, said: &str) -> bool {
-        let word = self.word();
-        let by_position = said.contains(&format!("{word} no. ")) && said.contains("does not exist");
-        by_position || said.contains(&format!("no {word} of this name")) || said.contains(&format!("no such {word}"))
     }
 
     async fn names(self, client: &Client) -> Result<Vec<String>, dnc_client::Error> {
@@ -116,7 +120,7 @@ mod tests {
     fn a_name_is_offered_only_if_it_is_alike() {
         let known = ["federal".to_owned(), "internal".to_owned()];
         assert_eq!(sentence("registry", "Federl", &known), r#"there is no registry "Federl"; did you mean "federal"?"#);
-        assert_eq!(sentence("registry", "tx", &known), r#"there is no registry "tx"; there are: federal, internal"#);
+        assert_eq!(sentence("registry", "tx", &known), r#"there is no registry "tx"; choose from: federal, internal"#);
         assert_eq!(sentence("registry", "tx", &[]), r#"there is no registry "tx""#);
     }
 }

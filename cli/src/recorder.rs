@@ -37,7 +37,7 @@ pub fn install(role: &'static str, folder: &Path) -> Result<Metrics> {
         .build_recorder();
     let handle = recorder.handle();
     metrics::set_global_recorder(recorder).ok().context("failed to install the metrics recorder")?;
-    metrics::describe_gauge!("dnc_build_info", "always 1; the labels give the version and role of this process");
+    crate::metric_catalog::describe();
     metrics::gauge!("dnc_build_info", "version" => env!("CARGO_PKG_VERSION"), "role" => role).set(1.0);
     let upkeep = handle.clone();
     let vitals = Vitals::of(folder);

@@ -13,23 +13,6 @@ pub struct Vitals {
     folder: PathBuf,
 }
 
-/// Says what the gauges mean, for the exporter.
-fn describe() {
-    metrics::describe_gauge!("process_resident_memory_bytes", "resident memory of this process, in bytes");
-    metrics::describe_gauge!(
-        "dnc_memory_limit_bytes",
-        "memory limit of this process, in bytes: the cgroup limit, or the machine's memory"
-    );
-    metrics::describe_gauge!(
-        "dnc_disk_bytes",
-        "size of the file system that holds this process's data or spool directory, in bytes"
-    );
-    metrics::describe_gauge!(
-        "dnc_disk_free_bytes",
-        "free space on the file system that holds this process's data or spool directory, in bytes"
-    );
-}
-
 /// The value of a line such as `VmRSS:     1024 kB`, in bytes.
 fn kilobytes(text: &str, name: &str) -> Option<u64> {
     let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?;
@@ -46,7 +29,6 @@ fn gauge(name: &'static str, bytes: u64) {
 impl Vitals {
     /// Of this process, whose data lies in this folder.
     pub fn of(folder: &Path) -> Self {
-        describe();
         Self { folder: folder.to_owned() }
     }
 

@@ -219,7 +219,9 @@ fn a_node_that_began_on_loopback_is_not_opened_by_another_address_alone() {
     logged(&node("127.0.0.1:0"), &[], "starting node");
     std::fs::write(folder.path().join("dnc.owner"), JOINED).unwrap();
     assert!(refused(&node("0.0.0.0:0"), &[]).contains("--insecure"));
-    assert!(logged(&node("0.0.0.0:0"), &[("DNC_INSECURE", "true")], "anyone who can reach").contains("`insecure` is set"));
+    assert!(
+        logged(&node("0.0.0.0:0"), &[("DNC_INSECURE", "true")], "anyone who can reach").contains("`insecure` is set")
+    );
 }
 
 #[test]

@@ -119,7 +119,7 @@ async fn run_on(
     };
     let tokens = token_keys.clone().map(|keys| Tokens::new(options.jwt.clone(), keys));
     std::fs::create_dir_all(&options.spool_dir).map_err(|why| Error::Spool(options.spool_dir.clone(), why))?;
-    telemetry::describe();
+    telemetry::initialize();
     let grpc_listener = listener(listeners.grpc).map_err(|why| Error::Listen("gRPC", why))?;
     let http_listener = listener(listeners.http).map_err(|why| Error::Listen("HTTP", why))?;
 

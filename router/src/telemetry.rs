@@ -8,14 +8,11 @@ pub fn error(api: Api, code: &'static str) {
     counter!("dnc_api_errors_total", "api" => api.as_str(), "code" => code).increment(1);
 }
 
-/// Describes all metrics of a router, for the exporter.
-pub fn describe() {
-    dnc_pipeline::telemetry::describe();
-    dnc_cluster::telemetry::describe();
-    dnc_lists::telemetry::describe();
-    dnc_optouts::telemetry::describe();
-    dnc_admin::telemetry::describe();
-    dnc_audit::telemetry::describe();
-    dnc_events::telemetry::describe();
-    metrics::describe_counter!("dnc_api_errors_total", "requests that ended in an error");
+/// Starts the metrics that alerts use at zero, so that their first increase is visible.
+pub fn initialize() {
+    dnc_pipeline::telemetry::initialize();
+    dnc_cluster::telemetry::initialize();
+    dnc_lists::telemetry::initialize();
+    dnc_optouts::telemetry::initialize();
+    dnc_events::telemetry::initialize();
 }

@@ -28,12 +28,21 @@ pub mod versions;
 pub mod webhook;
 pub mod whole;
 
-use anyhow::{Result, anyhow};
+use anyhow::Result;
 use dnc_client::{Client, Error};
 use tonic::Code;
 
 use crate::args::Caller;
 use crate::connection::Connection;
+
+/// A router's rejection of a request. Decide by its code; the message is for people.
+#[derive(Debug, thiserror::Error)]
+#[error("{message}")]
+pub struct Rejection {
+    /// The gRPC status code.
+    pub code: Code,
+    message: String,
+}
 
 /// A client of the caller's routers, calling for its tenant and with its key.
 fn client(caller: &Caller) -> Result<Client> {
@@ -52,7 +61,9 @@ fn plain(text: &str) -> String {
 /// name of the status adds nothing to that.
 fn explain(error: Error) -> anyhow::Error {
     match &error {
-        Error::Status(status) if is_refusal(status.code()) => anyhow!("{}", status.message()),
+        Error::Status(status) if is_refusal(status.code()) => {
+            Rejection { code: status.code(), message: status.message().to_owned() }.into()
+        }
         _ => error.into(),
     }
 }

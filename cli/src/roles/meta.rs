@@ -51,10 +51,17 @@ pub struct Flags {
     initial_nodes: Option<u32>,
 }
 
+/// The default settings.
+pub(super) fn defaults() -> (Process, dnc_meta::Options) {
+    (
+        Process::at(7410, 7411, 7481, tls::Settings::of_voter()),
+        dnc_meta::Options::new(0, "data/meta".into(), Vec::new()),
+    )
+}
+
 /// Runs a voter until a signal ends it.
 pub async fn run(flags: Flags) -> Result<ExitCode> {
-    let defaults = dnc_meta::Options::new(0, "data/meta".into(), Vec::new());
-    let process = Process::at(7410, 7411, 7481, tls::Settings::of_voter());
+    let (process, defaults) = defaults();
     let (process, mut options) = config::load(flags.common.config.as_deref(), &flags, process, defaults)?;
     require(!options.voters.is_empty(), Setting("voters"))?;
     if options.id == 0 {

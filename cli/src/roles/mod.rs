@@ -6,6 +6,8 @@
 pub mod exposure;
 pub mod meta;
 pub mod node;
+#[cfg(test)]
+mod reference;
 pub mod router;
 mod tls;
 

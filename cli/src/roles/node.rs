@@ -50,10 +50,14 @@ pub struct Flags {
     meta: Option<Vec<String>>,
 }
 
+/// The default settings.
+pub(super) fn defaults() -> (Process, dnc_node::Options) {
+    (Process::at(7420, 7421, 7482, tls::Settings::of_member()), dnc_node::Options::default())
+}
+
 /// Runs a node until a signal ends it.
 pub async fn run(flags: Flags) -> Result<ExitCode> {
-    let defaults = dnc_node::Options::default();
-    let process = Process::at(7420, 7421, 7482, tls::Settings::of_member());
+    let (process, defaults) = defaults();
     let (process, mut options) = config::load(flags.common.config.as_deref(), &flags, process, defaults)?;
     require(!options.meta.is_empty(), Setting("meta"))?;
 

@@ -46,7 +46,7 @@ pub struct Flags {
 
 /// Settings of the process around the router.
 #[derive(Serialize, Deserialize)]
-struct Process {
+pub(super) struct Process {
     grpc_listen: String,
     http_listen: String,
     metrics_listen: String,
@@ -56,10 +56,15 @@ struct Process {
     tls: tls::Settings,
 }
 
+/// The default settings.
+pub(super) fn defaults() -> (Process, dnc_router::Options) {
+    (Process::default(), dnc_router::Options::default())
+}
+
 /// Runs a router until a signal ends it.
 pub async fn run(flags: Flags) -> Result<ExitCode> {
-    let defaults = dnc_router::Options::default();
-    let (process, options) = config::load(flags.common.config.as_deref(), &flags, Process::default(), defaults)?;
+    let (process, defaults) = defaults();
+    let (process, options) = config::load(flags.common.config.as_deref(), &flags, process, defaults)?;
     require(!options.meta.is_empty() || !options.nodes.is_empty(), Setting("meta"))?;
     options.check()?;
 

@@ -37,16 +37,8 @@ pub(crate) enum Other {
 /// A clear connection that is to become a secured one. It is counted for as long as it is open.
 pub(crate) struct Counted(Gauge);
 
-/// Shows from the beginning on that there are none.
-pub(crate) fn describe() {
-    metrics::describe_gauge!(
-        "dnc_clear_connections",
-        "open plaintext connections; tls.mode can be set to `required` once there are none"
-    );
-    metrics::describe_counter!(
-        "dnc_clear_connections_total",
-        "plaintext connections of a process that has TLS configured"
-    );
+/// Starts the metrics that alerts use at zero, so that their first increase is visible.
+pub(crate) fn initialize() {
     for other in [Other::Caller, Other::Process] {
         metrics::gauge!("dnc_clear_connections", "with" => other.word()).increment(0.0);
         metrics::counter!("dnc_clear_connections_total", "with" => other.word()).increment(0);

@@ -26,7 +26,7 @@ impl Tls {
         let Some(shared) = &self.0 else { return std::future::pending().await };
         shared.current.load().complain();
         if shared.mode == Mode::Permitted {
-            clear::describe();
+            clear::initialize();
         }
         let mut refused = Refused::default();
         loop {

@@ -64,7 +64,9 @@ fn a_folder_without_a_mark_is_known_by_its_store() {
         "data directory F belongs to node 6, but this process is meta voter 2: start it with its own data directory, \
          or with an empty one if it has none yet"
     );
-    assert!(refused(voter.path(), Owner::Voter(3)).contains("belongs to meta voter 2, but this process is meta voter 3"));
+    assert!(
+        refused(voter.path(), Owner::Voter(3)).contains("belongs to meta voter 2, but this process is meta voter 3")
+    );
     assert!(refused(voter.path(), Owner::Node(None)).contains("belongs to meta voter 2, but this process is a node"));
     assert!(refused(voter.path(), Owner::Dev).contains("but this process is a `dnc dev` cluster"));
 }
@@ -118,7 +120,9 @@ fn what_is_no_store_is_known_by_what_lies_in_it() {
     fs::write(lost.path().join(NODE_CARD), "").expect("written");
     fs::write(empty.path().join("notes.txt"), "").expect("written");
     assert_eq!(cluster_of(dev.path(), Owner::Dev), None);
-    assert!(refused(dev.path(), Owner::Node(None)).contains("belongs to a `dnc dev` cluster, but this process is a node"));
+    assert!(
+        refused(dev.path(), Owner::Node(None)).contains("belongs to a `dnc dev` cluster, but this process is a node")
+    );
     assert!(refused(backups.path(), Owner::Node(None)).contains("contains backups, but this process is a node: start"));
     assert_eq!(cluster_of(lost.path(), Owner::Node(None)), None);
     assert!(refused(lost.path(), Owner::Voter(1)).contains("belongs to a node, but this process is meta voter 1"));

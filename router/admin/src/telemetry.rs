@@ -12,12 +12,3 @@ pub fn backup(op: &'static str, done: bool) {
 pub fn backup_due(ms: u64) {
     gauge!("dnc_backup_due_timestamp_seconds").set(ms as f64 / 1_000.0);
 }
-
-/// Says what it means, for the exporter.
-pub fn describe() {
-    metrics::describe_counter!("dnc_backups_total", "backups created, verified and restored, by outcome");
-    metrics::describe_gauge!(
-        "dnc_backup_due_timestamp_seconds",
-        "Unix time at which the next scheduled backup is due; in the past if a backup is overdue"
-    );
-}

@@ -21,17 +21,3 @@ pub fn gaps(count: u64) {
 pub fn witness(name: &str, has_signed: bool) {
     gauge!("dnc_audit_witness_signs", "witness" => name.to_owned()).set(f64::from(u8::from(has_signed)));
 }
-
-/// Says what it means, for the exporter.
-pub fn describe() {
-    metrics::describe_counter!(
-        "dnc_audit_records_total",
-        "audit records that this router replicated, dropped, or could not confirm for a strict check"
-    );
-    metrics::describe_gauge!(
-        "dnc_audit_archived_timestamp_seconds",
-        "Unix time at which all pending audit records were last archived"
-    );
-    metrics::describe_counter!("dnc_audit_gaps_total", "gaps that this router recorded in the audit log");
-    metrics::describe_gauge!("dnc_audit_witness_signs", "whether the witness co-signed the last checkpoint sent to it");
-}

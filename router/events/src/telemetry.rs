@@ -32,20 +32,8 @@ pub fn inbound(outcome: &'static str) {
     counter!("dnc_inbound_messages_total", "outcome" => outcome).increment(1);
 }
 
-/// Says what it means, for the exporter.
-pub fn describe() {
-    metrics::describe_gauge!("dnc_event_subscribers", "event subscribers on this router");
-    metrics::describe_counter!("dnc_events_sent_total", "events sent to subscribers, including gap events");
-    metrics::describe_counter!("dnc_event_streams_closed_total", "event streams closed by this router");
-    metrics::describe_counter!("dnc_webhook_attempts_total", "attempts to deliver an event to a webhook");
-    metrics::describe_gauge!(
-        "dnc_webhooks",
-        "failing or paused outbound webhooks, reported by the router that delivers them"
-    );
-    metrics::describe_counter!(
-        "dnc_inbound_messages_total",
-        "inbound text messages, by outcome: opt_out, other, refused"
-    );
+/// Starts the metrics that alerts use at zero, so that their first increase is visible.
+pub fn initialize() {
     ["opt_out", "other", "refused"].into_iter().for_each(|outcome| {
         counter!("dnc_inbound_messages_total", "outcome" => outcome).increment(0);
     });

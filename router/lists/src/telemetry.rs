@@ -25,20 +25,10 @@ pub fn list_age(registry: &str, days: f64, stale_in: f64) {
     gauge!("dnc_registry_stale_in_days", "registry" => registry.to_owned()).set(stale_in);
 }
 
-/// Says what they mean, for the exporter. Counters that alerts look at begin at nothing: of one that begins with its first event, no
-/// growth would be seen.
-pub fn describe() {
+/// Starts the metrics that alerts use at zero, so that their first increase is visible.
+pub fn initialize() {
     for outcome in [Outcome::Done, Outcome::Skipped, Outcome::Failed, Outcome::Held] {
         counter!("dnc_syncs_total", "outcome" => outcome.as_str()).absolute(0);
     }
     counter!("dnc_source_rate_limited_total").absolute(0);
-    metrics::describe_counter!("dnc_imports_total", "imports, by outcome");
-    metrics::describe_counter!("dnc_import_numbers_total", "numbers read from list files");
-    metrics::describe_counter!("dnc_syncs_total", "syncs that this router ran, by outcome");
-    metrics::describe_counter!("dnc_source_rate_limited_total", "rate-limit responses from list sources");
-    metrics::describe_gauge!("dnc_registry_list_age_days", "age of the oldest active list in a registry, in days");
-    metrics::describe_gauge!(
-        "dnc_registry_stale_in_days",
-        "days until a registry's oldest list expires; a warning is logged at 5 or fewer, and below 0 it has expired"
-    );
 }

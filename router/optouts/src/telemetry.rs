@@ -21,13 +21,9 @@ pub fn rules(kind: &'static str, count: u32) {
     gauge!("dnc_rules", "type" => kind).set(count);
 }
 
-/// Says what they mean, for the exporter. Counters that alerts look at begin at nothing.
-pub fn describe() {
+/// Starts the metrics that alerts use at zero, so that their first increase is visible.
+pub fn initialize() {
     for op in SUPPRESSION_OPS {
         counter!("dnc_suppressions_total", "op" => op, "outcome" => "done").absolute(0);
     }
-    metrics::describe_counter!("dnc_suppressions_total", "opt-outs added and removed, by outcome");
-    metrics::describe_counter!("dnc_exemptions_total", "exemptions granted and revoked, by outcome");
-    metrics::describe_counter!("dnc_swept_total", "expired opt-outs and exemptions removed by this router's sweeps");
-    metrics::describe_gauge!("dnc_rules", "active rules on this router, by type");
 }

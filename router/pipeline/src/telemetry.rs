@@ -79,7 +79,7 @@ pub(crate) fn unauthorized(why: &'static str, is_enforced: bool) {
 }
 
 /// Counters that alerts look at begin at nothing: of one that begins with its first event, no growth would be seen.
-fn begin() {
+pub fn initialize() {
     for api in [Api::Grpc, Api::Stream, Api::Rest] {
         for (verdict, _) in Tally::default().by_verdict() {
             counter!("dnc_checks_total", "verdict" => verdict, "api" => api.as_str()).absolute(0);
@@ -88,26 +88,4 @@ fn begin() {
     for what in ["request", "share", "memory", "connection", "anonymous"] {
         counter!("dnc_router_refused_total", "what" => what).absolute(0);
     }
-}
-
-/// What the counters mean, for the exporter.
-pub fn describe() {
-    begin();
-    metrics::describe_counter!(
-        "dnc_gate_calls_total",
-        "calls checked at the gate, by outcome: clear, stopped, or let_pass by a rollout"
-    );
-    metrics::describe_counter!("dnc_checks_total", "numbers checked, by verdict and API");
-    metrics::describe_histogram!(
-        "dnc_check_duration_seconds",
-        metrics::Unit::Seconds,
-        "duration of a single check, a bulk check, or one batch of a stream"
-    );
-    metrics::describe_histogram!("dnc_bulk_size", "numbers in one bulk check");
-    metrics::describe_counter!("dnc_router_refused_total", "requests and connections rejected by admission limits");
-    metrics::describe_counter!(
-        "dnc_unauthorized_calls_total",
-        "requests without a valid API key or permission: `refused`, or `observed` while authentication is not yet \
-         required"
-    );
 }

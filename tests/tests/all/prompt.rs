@@ -41,7 +41,7 @@ impl Prompt {
 #[tokio::test]
 async fn a_wrong_port_or_name_is_called_by_its_name() -> Result<()> {
     let prompt = Prompt::new().await?;
-    prompt.fails(&format!("dnc registry list --router {}", prompt.cluster.rest()), "this port speaks REST").await?;
+    prompt.fails(&format!("dnc registry list --router {}", prompt.cluster.rest()), "this is the REST port").await?;
     for line in [
         "registry show federl",
         "import list --registry federl",
@@ -54,6 +54,9 @@ async fn a_wrong_port_or_name_is_called_by_its_name() -> Result<()> {
     for line in ["check 2015550100 --tenant defalt", "tenant show defalt"] {
         prompt.fails(&format!("dnc {line}"), r#"there is no tenant "defalt"; did you mean "default"?"#).await?;
     }
+    // A name that is about to be created is not a typo.
+    let invalid = prompt.prints("dnc registry create federl --type state --jurisdiction Atlantis 2>&1 || true").await?;
+    ensure!(invalid.contains("jurisdiction") && !invalid.contains("did you mean"), "{invalid}");
     let swapped = prompt.prints("dnc registry show 2015550100 2>&1 || true").await?;
     ensure!(swapped.contains("no registry") && !swapped.contains("5550100"), "{swapped}");
     prompt.cluster.end().await
@@ -69,7 +72,9 @@ async fn a_context_is_used_from_any_folder_and_lends_nothing_to_other_routers() 
     prompt.prints("dnc check 2015550101; unset DNC_ROUTER; dnc check 2015550101 --context here").await?;
 
     prompt.fails("dnc check 2015550101 --context here", "both a context and a router").await?;
-    prompt.fails("unset DNC_ROUTER; DNC_TENANT=default dnc check 2015550101", "DNC_TENANT says something else").await?;
+    prompt
+        .fails("unset DNC_ROUTER; DNC_TENANT=default dnc check 2015550101", "DNC_TENANT conflicts with the context")
+        .await?;
     prompt.prints("unset DNC_ROUTER; DNC_CONTEXT= dnc check 2015550101 --tenant default").await?;
     prompt.fails("dnc context use her", r#"did you mean "here"?"#).await?;
     prompt.fails("dnc context remove other", "is in use").await?;

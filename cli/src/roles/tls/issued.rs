@@ -67,15 +67,7 @@ impl Issued {
 
     /// Replaces it whenever two thirds of its life are over, or another CA stands first in `tls.ca`, for ever.
     pub async fn keep_renewed(self) {
-        metrics::describe_gauge!(
-            "dnc_certificate_renewal_failing",
-            "1 if renewal of this process's certificate is failing, otherwise 0"
-        );
         let failing = metrics::gauge!("dnc_certificate_renewal_failing");
-        metrics::describe_gauge!(
-            "dnc_certificate_of_first_ca",
-            "1 if this process's issued certificate is signed by the first CA in tls.ca, otherwise 0"
-        );
         let of_first_ca = metrics::gauge!("dnc_certificate_of_first_ca");
         failing.set(0.0);
         let (mut share, mut next_try) = (rand::random_range(SHARE), Instant::now());

@@ -102,10 +102,6 @@ fn keep(tls: &Tls, own: &'static str) {
 
 /// Shows how long the certificates are good that are in use.
 async fn show(tls: Tls, label: &'static str) {
-    metrics::describe_gauge!(
-        "dnc_certificate_expires_seconds",
-        "seconds until a certificate that this process uses expires; negative after it has expired"
-    );
     let mut shown = Vec::new();
     loop {
         let (own, authorities) = tls.certificates();

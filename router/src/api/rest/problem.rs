@@ -4,6 +4,8 @@
 //! request is known, and makes one of whatever else went wrong below it. So every error has this form.
 
 mod code;
+#[cfg(test)]
+mod reference;
 
 use std::time::Duration;
 

@@ -6,47 +6,48 @@ use utoipa::ToSchema;
 
 /// The error code. Codes are stable, so clients can rely on them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[cfg_attr(test, derive(serde::Deserialize))]
 #[serde(rename_all = "kebab-case")]
 pub enum Code {
     /// The request cannot be parsed: invalid JSON, an unknown field, or a value of the wrong type.
     MalformedRequest,
-    /// A field or parameter has an invalid value.
+    /// A field or parameter has an invalid value. `errors` says which.
     InvalidRequest,
-    /// A phone number is invalid.
+    /// The phone number is not valid.
     InvalidNumber,
-    /// The API key or token is missing or invalid.
+    /// The API key or token is missing, unknown or expired.
     NotAuthenticated,
-    /// The API key lacks permission for this request.
+    /// The API key or token lacks the permission, or the tenant is suspended.
     NotAllowed,
-    /// The cross-origin request is not allowed.
+    /// A web page of another origin sent the request. See the `allowed_origins` setting.
     ForeignPage,
-    /// The gate denied the call.
+    /// The gate blocked the call. Do not place it.
     CallStopped,
-    /// The path or resource does not exist.
+    /// The path, or something that the request names, does not exist.
     NotFound,
     /// The path does not support this HTTP method.
     WrongMethod,
-    /// The request timed out.
+    /// The request was not received or not completed in time.
     TooSlow,
-    /// The resource's current state does not allow this operation.
+    /// The current state does not allow the operation, for example when a list fails a safety check.
     NotPossible,
-    /// A different resource with this name or ID already exists.
+    /// Something else with this name or ID already exists.
     ExistsAlready,
-    /// A concurrent change interfered. Retry the whole operation.
+    /// A concurrent change came first. Read the current state and try again.
     Overtaken,
-    /// The `Idempotency-Key` was already used with a different request.
+    /// The `Idempotency-Key` was already used for a different request.
     KeyTaken,
-    /// The body is larger than allowed.
+    /// The body exceeds the size limit.
     BodyTooLarge,
-    /// The body has an unsupported media type.
+    /// The `Content-Type` is not supported.
     WrongMediaType,
-    /// A rate or concurrency limit was exceeded. Retry later.
+    /// A rate or concurrency limit was reached. Retry after the delay in `Retry-After`.
     TooMuch,
-    /// Internal error.
+    /// An internal error. Look up `request_id` in the router's log.
     Fault,
-    /// The service is temporarily unavailable, or the outcome is unknown. The same request can be retried.
+    /// The operation could not be completed now, and a write may or may not have been applied. Retry the same request.
     Unavailable,
-    /// This router is not ready to serve requests.
+    /// This router is not ready. Retry, preferably on another router.
     NotReady,
 }
 
@@ -122,26 +123,6 @@ impl Code {
             Code::Fault => "Internal error",
             Code::Unavailable => "Service unavailable",
             Code::NotReady => "Not ready",
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_word_of_a_code_is_the_one_that_is_written() {
-        for code in [
-            Code::MalformedRequest,
-            Code::NotAuthenticated,
-            Code::NotAllowed,
-            Code::NotPossible,
-            Code::TooMuch,
-            Code::Fault,
-            Code::NotReady,
-        ] {
-            assert_eq!(serde_json::json!(code), code.as_str());
         }
     }
 }

@@ -20,6 +20,13 @@ async fn the_document_and_its_page_are_served_and_load_nothing_from_elsewhere() 
     assert!(!text.contains("http://") && !text.contains("https://") && !text.contains("src="));
 }
 
+#[tokio::test]
+async fn the_openapi_reference_is_current() {
+    let document = expect(&Fake::founded(), get("/api/v1/openapi.json"), StatusCode::OK).await;
+    expect_test::expect_file![concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/openapi.json")]
+        .assert_eq(&format!("{document:#}\n"));
+}
+
 #[tokio::test(start_paused = true)]
 async fn every_operation_of_the_document_is_served() {
     let fake = Fake::founded();
