@@ -136,7 +136,7 @@ def filter_failure(ctx, failure, case, response):
     sent with another request, a 400 for a source of a registry that happens to be one of opt-outs, and a 400 for a removal
     whose brand happens to be a placeholder."""
     is_lookup = response.status_code == 503 and case.operation.path.endswith("/lookup")
-    is_live = response.status_code == 400 and b"cannot be synced from a URL" in response.content
+    is_live = response.status_code == 400 and b"a registry of type internal" in response.content
     is_placeholder = response.status_code == 400 and b"its name is a placeholder" in response.content
     return not (is_lookup or is_live or is_placeholder or response.status_code == 422 and b"key-taken" in response.content)
 

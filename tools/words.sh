@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
-# Fails if the manual or the example settings use a term that has a standard replacement.
+# Fails if the manual, the help, the API reference or the example settings use a term that has a standard replacement.
 # Text in backticks is skipped, because it quotes names and messages.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 terms='anew|doors?|by turns|unless (told|said)|for good|mend(s|ed)?|dear(er|est)|99 of 100|folders?|in the clear'
 files=(README.md ARCHITECTURE.md CHANGELOG.md CONTRIBUTING.md SECURITY.md chaos/README.md deploy/*.toml helm/dnc/values.yaml
-    helm/dnc/templates/NOTES.txt helm/dnc/observability/rules/alerts.yml docs/*.md tests/fuzz/README.md docs/{adr,audit,operations,runbooks,samples,security}/*.md)
+    helm/dnc/templates/NOTES.txt helm/dnc/observability/rules/alerts.yml docs/*.md tests/fuzz/README.md docs/*/*.md
+    docs/reference/openapi.json proto/proto/dnc/v1/*.proto)
 
 status=0
 grep -HniP "\`[^\`]*\`(*SKIP)(*FAIL)|\\b($terms)\\b" "${files[@]}" || status=$?

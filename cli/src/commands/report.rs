@@ -105,7 +105,7 @@ fn show_report(report: &ComplianceReport) -> Result<()> {
     let suppressions = report.suppressions.unwrap_or_default();
     let mut rows = vec![
         row("numbers checked", report.total_checks, None),
-        row("listed (calls that would have been violations)", report.violations_found, report.hit_rate),
+        row("listed", report.violations_found, report.hit_rate),
         row("clear", report.clear, report.clear_rate),
         row("unknown", report.unknown, report.unknown_rate),
     ];

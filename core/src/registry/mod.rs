@@ -106,11 +106,11 @@ pub enum BadName {
     #[error("a registry needs a name")]
     Empty,
     /// Too long.
-    #[error("a registry name must be at most {MAX_NAME} characters")]
+    #[error("a name must be at most {MAX_NAME} characters")]
     TooLong,
     /// Other characters than those allowed.
     #[error(
-        "a registry name may contain only lowercase letters, digits, '-', '_' and '.', and must start with a \
+        "a name may contain only lowercase letters, digits, '-', '_' and '.', and must start with a \
          letter or digit"
     )]
     Characters,

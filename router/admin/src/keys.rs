@@ -111,7 +111,7 @@ impl ApiKeys {
         tenant: TenantId,
         request: v1::CreateKeyRequest,
     ) -> Result<Created, Error> {
-        check_name(&request.name).map_err(|why| Invalid::new("name", why.to_string().replace("registry", "key")))?;
+        check_name(&request.name).map_err(|why| Invalid::new("name", why.to_string()))?;
         let role: Role = request.role.parse().map_err(|why: ParseRoleError| Invalid::new("role", why.to_string()))?;
         at_most("expires_in", request.expires_in, MAX_LIFE)?;
         at_most("numbers_per_s", request.numbers_per_s.into(), MAX_RATE.into())?;

@@ -261,7 +261,7 @@ impl Cluster {
         self.processes().any(|process| {
             let ended = !process.is_running();
             let log = process.log_text().unwrap_or_default();
-            ended && (log.contains("another process listens there") || log.contains("in use"))
+            ended && log.contains("in use")
         })
     }
 }

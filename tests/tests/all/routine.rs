@@ -164,9 +164,9 @@ async fn lists_do_not_look_fresher_than_they_are_and_litigators_added_by_hand_st
     office.says("import by-hand.txt --registry plaintiffs --remove", "1 of the numbers were not removed")?;
     office.check(ANN, "clear")?;
     office.check(BOB, "listed")?;
-    office.says("registry rollback plaintiffs", "0 numbers are no longer listed")?;
-    office.says("registry rollback plaintiffs", "1 numbers are no longer listed")?;
-    office.says("registry retire plaintiffs", "49 numbers are no longer listed")?;
+    office.says("registry rollback plaintiffs", "no longer listed by plaintiffs: 0")?;
+    office.says("registry rollback plaintiffs", "no longer listed by plaintiffs: 1")?;
+    office.says("registry retire plaintiffs", "no longer listed by plaintiffs: 49")?;
     office.dev.end().await
 }
 

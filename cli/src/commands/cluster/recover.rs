@@ -32,7 +32,7 @@ pub struct Recover {
         long,
         visible_alias = "reason",
         value_name = "TEXT",
-        default_value = "the majority of replicas was lost for good"
+        default_value = "the majority of replicas was permanently lost"
     )]
     why: String,
     /// Idempotency key (a UUID) that makes a retry safe (default: generated).

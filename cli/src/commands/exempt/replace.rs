@@ -144,7 +144,7 @@ impl LeftOut {
         for (part, corrected) in parts {
             let request = BulkRevokeExemptionsRequest {
                 items: part.to_vec(),
-                reason: format!("the file of {source} does not say it any more"),
+                reason: format!("no longer in the file from {source}"),
                 revoked_by: by.into(),
                 left_out: true,
                 corrected,

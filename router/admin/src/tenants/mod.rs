@@ -126,7 +126,7 @@ impl Tenants {
     /// Creates a tenant, or finds an identical one. By default it has no subscriptions and requires a federal registry.
     pub async fn create(&self, by: &Principal, request: v1::CreateTenantRequest) -> Result<Found, Error> {
         let deadline = decide::deadline();
-        check_name(&request.name).map_err(|why| Invalid::new("name", why.to_string().replace("registry", "tenant")))?;
+        check_name(&request.name).map_err(|why| Invalid::new("name", why.to_string()))?;
         let (holds, requires) = (request.holds.as_ref(), request.requires.as_ref());
         let known =
             decide::recent(&self.cluster, |catalog| terms::read(catalog, &Terms::default(), holds, requires).is_ok())

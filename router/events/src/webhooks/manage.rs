@@ -124,7 +124,7 @@ impl Webhooks {
                 to.previous = previous.or(to.previous.take());
                 let known = self.cluster.known();
                 match asked.paused {
-                    Some(true) => to.paused = to.paused.take().or(Some("somebody has paused it".into())),
+                    Some(true) => to.paused = to.paused.take().or(Some("paused by a user".into())),
                     // It was restored, and its target may lack anything that this cluster has.
                     Some(false) if cursor::read(&to.from, &known.catalog).is_err() => {
                         (to.paused, to.from) = (None, cursor::beginning(&known.catalog));

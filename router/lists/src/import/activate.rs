@@ -63,7 +63,7 @@ fn unlisted(registry: &Registry, target: VersionId, content: &Content) -> Vec<St
     let lost = (lost > 0).then(|| {
         format!("WARNING: {lost} numbers that were added with --add are not kept in this version; add them again")
     });
-    [format!("{count} numbers are no longer listed by {}", registry.name)].into_iter().chain(lost).collect()
+    [format!("numbers no longer listed by {}: {count}", registry.name)].into_iter().chain(lost).collect()
 }
 
 // === impl Imports ===

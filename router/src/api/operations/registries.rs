@@ -25,7 +25,7 @@ impl Call {
         let before = message(&self.registries.get(&request.registry).await?);
         let mut retired = message(&self.registries.retire(&request.registry).await?);
         if before.state != retired.state && before.numbers > 0 {
-            retired.notes.insert(0, format!("{} numbers are no longer listed by {}", before.numbers, before.name));
+            retired.notes.insert(0, format!("numbers no longer listed by {}: {}", before.name, before.numbers));
         }
         Ok(retired)
     }
