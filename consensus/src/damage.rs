@@ -60,6 +60,6 @@ mod tests {
         assert_eq!(*watch.borrow(), None);
         damage.noted(StoreError::Damaged("one".into()));
         damage.noted(StoreError::Damaged("two".into()));
-        assert_eq!(watch.borrow().as_deref(), Some("damaged store: one"));
+        assert_eq!(watch.borrow().as_deref(), Some("corrupt store: one"));
     }
 }

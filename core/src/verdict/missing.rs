@@ -227,12 +227,12 @@ impl Missing {
             }
             Fault::NotHeld => {
                 return format!(
-                    "if the tenant may use the list, subscribe: dnc tenant update TENANT --holds {name}=AREA"
+                    "if the tenant may use the list, subscribe: dnc tenant update TENANT --subscribe {name}=AREA"
                 );
             }
             Fault::Undecided => {
                 return format!(
-                    "subscribe with dnc tenant update TENANT --holds {name}=all, or decline it: dnc tenant update \
+                    "subscribe with dnc tenant update TENANT --subscribe {name}=all, or decline it: dnc tenant update \
                      TENANT --declines {name}"
                 );
             }

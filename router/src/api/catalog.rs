@@ -397,7 +397,7 @@ fn tenant_notes(catalog: &Catalog, tenant: &Tenant) -> Vec<String> {
 fn undecided_note(Tenant { name: tenant, .. }: &Tenant, Registry { name: registry, .. }: &Registry) -> String {
     format!(
         "tenant {tenant} has neither subscribed to all of {registry} nor declined it, so numbers on that list are UNKNOWN for it; \
-         run `dnc tenant update {tenant} --holds {registry}=all` or `dnc tenant update {tenant} --declines {registry}`"
+         run `dnc tenant update {tenant} --subscribe {registry}=all` or `dnc tenant update {tenant} --declines {registry}`"
     )
 }
 

@@ -86,7 +86,7 @@ fn told(catalog: &Catalog, voters: &Result<VotersResponse, String>) -> v1::Clust
         left.push(match held {
             Some(held) => format!(
                 "when you no longer need to roll back, finalize the upgrade so that the feature level can rise \
-                 from {held}: dnc cluster upgrade --let-go"
+                 from {held}: dnc cluster upgrade --finalize"
             ),
             None => format!("wait a few seconds: the feature level rises to {next} automatically"),
         });
@@ -169,7 +169,7 @@ mod tests {
         assert!(left([1; 4], [Some(1); 3], &[1])[0].starts_with("wait a few seconds: the feature level rises to 1"));
         let (mut catalog, voters) = cluster([1; 4], [Some(1); 3], &[1]);
         change(&mut catalog, Change::HoldLevel { at: Some(0) });
-        assert!(told(&catalog, &voters).left[0].contains("--let-go"));
+        assert!(told(&catalog, &voters).left[0].contains("--finalize"));
         change(&mut catalog, Change::HoldLevel { at: None });
         change(&mut catalog, Change::RaiseLevel { to: 1 });
         assert!(told(&catalog, &voters).left.is_empty());

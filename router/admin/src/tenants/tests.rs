@@ -164,6 +164,6 @@ async fn what_cannot_be_held_or_required_is_refused() {
     };
     assert_eq!(tenants.create(&admin(), live).await.expect_err("covers nothing").kind(), Kind::Precondition);
     let bad = tenants.create(&admin(), new("A b", None)).await.expect_err("a name");
-    assert!(bad.to_string().contains("a tenant name"), "{bad}");
+    assert!(bad.to_string().contains("name: a name may contain only"), "{bad}");
     assert_eq!(tenants.get("acme").await.expect_err("none").kind(), Kind::NotFound);
 }

@@ -152,7 +152,7 @@ async fn a_bulk_is_a_list_in_request_order_with_totals() {
     let verdicts: Vec<_> = results.iter().map(|r| r["verdict"].clone()).collect();
     assert_eq!(json!(verdicts), json!(["CLEAR", null, "LISTED", "LISTED"]));
     assert_eq!(results[1]["phone_number"], "x1");
-    assert_eq!(results[1]["error"], "not a phone number: a letter");
+    assert_eq!(results[1]["error"], "not a phone number: contains a letter");
     assert_eq!(results[1]["may_call"], false);
     assert_eq!(results[1]["on_dnc_list"], true);
     assert_eq!(results[1]["reasons"], json!(["invalid_number"]));
