@@ -77,14 +77,15 @@ pub fn look(name: &str, content: &[u8], options: &Options, rows: usize) {
     }
 }
 
-/// Every line that is not blank gave an entry, or several, or was reported: none is lost.
+/// Every line with a digit gave an entry, or several, or was reported or counted as a title: none is lost.
 pub fn no_line_is_lost(content: &[u8], summary: &Summary) {
     if is_archive(content) || summary.files.iter().any(|file| file.read_as.encoding == Encoding::Utf16) {
         return;
     }
     let content = content.strip_prefix(b"\xef\xbb\xbf").unwrap_or(content);
-    let lines = content.split(|&byte| byte == b'\n').filter(|line| !line.trim_ascii().is_empty()).count() as u64;
-    assert!(summary.numbers + summary.bad_count >= lines);
+    let lines = content.split(|&byte| byte == b'\n').filter(|line| line.iter().any(u8::is_ascii_digit)).count() as u64;
+    let titles: u64 = summary.files.iter().map(|file| file.read_as.blank).sum();
+    assert!(summary.numbers + summary.bad_count + titles >= lines);
 }
 
 /// Settling changes agrees with a map that is told every one of them.

@@ -230,7 +230,7 @@ async fn what_an_import_or_a_suppression_cannot_be_made_with_is_refused() -> Res
     refused(live, Code::FailedPrecondition, &["cannot import a list into a registry of type internal"])?;
     refused(router.suppress(&number, "nowhere").await, Code::NotFound, &["registry"])?;
     refused(router.release(&number, "nowhere").await, Code::NotFound, &["registry"])?;
-    refused(router.suppress(&number, "federal").await, Code::FailedPrecondition, &["lists"])?;
+    refused(router.suppress(&number, "federal").await, Code::FailedPrecondition, &["list files"])?;
     refused(router.create_registry("Not A Name", "state").await, Code::InvalidArgument, &["name"])?;
     refused(router.create_registry("county", "county").await, Code::InvalidArgument, &["type"])?;
     refused(router.create_registry("federal", "state").await, Code::AlreadyExists, &["name"])?;
