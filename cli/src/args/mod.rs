@@ -29,7 +29,7 @@ pub fn grammar() -> clap::Command {
 pub enum Command {
     /// Run a complete cluster in one process, on loopback: 3 meta voters, 3 nodes and 1 router.
     Dev(crate::dev::Flags),
-    /// Run a meta voter, which stores cluster metadata.
+    /// Run a meta voter: one of the servers that store the cluster's metadata.
     Meta(crate::roles::meta::Flags),
     /// Run a storage node.
     Node(crate::roles::node::Flags),
@@ -54,7 +54,7 @@ pub enum Command {
     Events(crate::commands::events::Events),
     /// Send events to other systems, and receive STOP messages from Twilio, Telnyx and Bandwidth.
     Webhook(crate::commands::webhook::WebhookArgs),
-    /// Enforce a registry at the gate gradually, and see which calls it would have blocked.
+    /// Start enforcing a registry gradually on live calls, and see which calls it would have blocked.
     Rollout(crate::commands::rollout::RolloutArgs),
     /// Show the compliance report for a period: checks, calls without a valid check, and list ages.
     Report(crate::commands::report::Report),
@@ -136,6 +136,11 @@ pub struct Caller {
     /// Output format.
     #[arg(short, long, value_enum, default_value_t = Output::Text, display_order = 900)]
     pub output: Output,
+}
+
+/// Parses a date flag.
+pub fn date(text: &str) -> Result<jiff::civil::Date, &'static str> {
+    text.parse().map_err(|_| "expected a date as YYYY-MM-DD")
 }
 
 fn seconds(text: &str) -> Result<Duration, &'static str> {

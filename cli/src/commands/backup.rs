@@ -164,7 +164,7 @@ fn table(backups: &[Backup]) -> Result<()> {
         ]
     };
     let rows: Vec<_> = backups.iter().map(row).collect();
-    output::table(&["NAME", "STATE", "BEGUN", "REVISION", "SHARDS", "BYTES", "PROBLEM"], &rows)
+    output::table(&["NAME", "STATE", "STARTED", "REVISION", "SHARDS", "BYTES", "PROBLEM"], &rows)
 }
 
 /// How far it is, on stderr while that is a terminal.

@@ -174,7 +174,7 @@ async fn list(caller: &Caller) -> Result<()> {
                 vec![key.id.clone(), name, of(key), role, key.state.clone(), ends, limit]
             };
             let rows: Vec<_> = answer.keys.iter().map(row).collect();
-            output::table(&["ID", "NAME", "TENANT", "ROLE", "STATE", "ENDS", "NUMBERS/S"], &rows)
+            output::table(&["ID", "NAME", "TENANT", "ROLE", "STATE", "EXPIRES", "NUMBERS/S"], &rows)
         }
     }
 }

@@ -23,10 +23,10 @@ const DAYS: i64 = 30;
 #[derive(clap::Args)]
 pub struct Report {
     /// First day (UTC), as YYYY-MM-DD (default: 29 days before the end date).
-    #[arg(long, value_name = "DATE")]
+    #[arg(long, value_name = "DATE", value_parser = crate::args::date)]
     start_date: Option<Date>,
     /// Last day (UTC), as YYYY-MM-DD (default: today).
-    #[arg(long, value_name = "DATE")]
+    #[arg(long, value_name = "DATE", value_parser = crate::args::date)]
     end_date: Option<Date>,
     /// Combine all tenants. Only the tenant `default` can do this.
     #[arg(long)]
@@ -109,8 +109,8 @@ fn show_report(report: &ComplianceReport) -> Result<()> {
         row("clear", report.clear, report.clear_rate),
         row("unknown", report.unknown, report.unknown_rate),
     ];
-    rows.extend(report.listed_by_reason.iter().map(|(reason, count)| row(&format!("reason {reason}"), *count, None)));
-    rows.extend(report.unknown_by_cause.iter().map(|(cause, count)| row(&format!("unknown {cause}"), *count, None)));
+    rows.extend(report.listed_by_reason.iter().map(|(reason, count)| row(&format!("listed: {reason}"), *count, None)));
+    rows.extend(report.unknown_by_cause.iter().map(|(cause, count)| row(&format!("unknown: {cause}"), *count, None)));
     rows.extend([
         row("exempted (EBR or consent)", report.exempted, None),
         row("invalid phone numbers", report.invalid_numbers, None),

@@ -76,7 +76,7 @@ fn show(rollout: &Rollout) -> Result<()> {
     ))?;
     let row = |one: &RegistryRollout| vec![one.registry.clone(), one.stage.clone(), thousands(one.let_pass)];
     output::table(
-        &["REGISTRY", "STAGE", "WOULD HAVE STOPPED"],
+        &["REGISTRY", "STAGE", "WOULD HAVE BLOCKED"],
         &rollout.registries.iter().map(row).collect::<Vec<_>>(),
     )?;
     if rollout.let_pass > 0 {

@@ -124,7 +124,7 @@ async fn list(kind: Option<Kind>, caller: &Caller) -> Result<()> {
                 ]
             };
             let rows: Vec<_> = answer.rules.iter().map(row).collect();
-            output::table(&["ID", "TYPE", "PATTERN", "FOR", "AUTHOR", "DESCRIPTION"], &rows)
+            output::table(&["ID", "TYPE", "PATTERN", "APPLIES TO", "AUTHOR", "DESCRIPTION"], &rows)
         }
     }
 }

@@ -117,7 +117,7 @@ pub fn table_of_areas(areas: &[AreaChange]) -> Result<()> {
             ]
         })
         .collect();
-    output::table(&["AREA", "BEFORE", "AFTER", "DROPPED", "CHANGE", "GUARD"], &rows)?;
+    output::table(&["AREA", "BEFORE", "AFTER", "REMOVED", "CHANGE", "SAFETY CHECK"], &rows)?;
     match parts.len().saturating_sub(AREAS_SHOWN) {
         0 => Ok(()),
         more => output::line(format_args!("and {more} more areas")),
@@ -163,7 +163,7 @@ fn table(answer: &ListVersionsResponse) -> Result<()> {
         ]
     };
     let rows: Vec<_> = answer.versions.iter().map(row).collect();
-    let head = ["VERSION", "STATE", "FROM", "BEGUN", "NUMBERS", "ADDED", "DROPPED", "AREAS", "OLDEST LIST"];
+    let head = ["VERSION", "STATE", "FROM", "STARTED", "NUMBERS", "ADDED", "REMOVED", "AREAS", "OLDEST LIST"];
     output::table(&head, &rows)?;
     for version in answer.versions.iter().filter(|version| version.state == "held") {
         for objection in &version.objections {

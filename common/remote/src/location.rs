@@ -21,7 +21,7 @@ pub enum BadLocation {
     #[error("the URL must be at most {MAX_URL} bytes")]
     TooLong,
     /// Not a URL.
-    #[error("expected a URL, such as https://lists.example/federal.zip")]
+    #[error("expected a URL, such as file:///path/to/directory or s3://bucket/prefix")]
     NotAUrl,
     /// Of another kind.
     #[error("the URL must start with file://, http://, https://, s3:// or sftp://")]

@@ -30,7 +30,7 @@ pub enum Refusal {
     #[error("no such registry")]
     UnknownRegistry,
     /// No such version.
-    #[error("no such version")]
+    #[error("no such version; `dnc registry versions` lists them")]
     UnknownVersion,
     /// Versions of a live registry, or entries of a bulk one.
     #[error("a registry of type {0} has no versions: its entries are added and removed individually")]

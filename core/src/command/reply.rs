@@ -156,15 +156,15 @@ pub enum ShardRefusal {
     /// An exemption that rests on what a person's request has ended.
     #[error(
         "the consumer opted out, which ended earlier exemptions: the purchase, inquiry or consent must be dated \
-         after {0}. If it did follow the opt-out, or the opt-out was a mistake, grant this exemption individually \
-         with `force`"
+         after {0}, which covers every time zone. If it did follow the opt-out, or the opt-out was a mistake, grant this exemption individually \
+         with `force` (dnc exempt grant --force)"
     )]
     OptedOut(Date),
     /// An exemption that rests on no later day than that on which others of the number were revoked.
     #[error(
-        "this number's exemptions were revoked: the purchase, inquiry or consent must be dated after {0}. If it \
+        "this number's exemptions were revoked: the purchase, inquiry or consent must be dated after {0}, which covers every time zone. If it \
          did follow the revocation, or the revocation was a mistake, grant this exemption individually with \
-         `force`"
+         `force` (dnc exempt grant --force)"
     )]
     Revoked(Date),
     /// An exemption of several that says less than the one that stands.

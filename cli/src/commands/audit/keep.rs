@@ -44,10 +44,10 @@ pub struct Erase {
     #[arg(long)]
     dry_run: bool,
     /// Only records on or after this date (UTC).
-    #[arg(long, value_name = "DATE")]
+    #[arg(long, value_name = "DATE", value_parser = crate::args::date)]
     first_day: Option<Date>,
     /// Only records on or before this date (UTC).
-    #[arg(long, value_name = "DATE")]
+    #[arg(long, value_name = "DATE", value_parser = crate::args::date)]
     last_day: Option<Date>,
     #[command(flatten)]
     caller: Caller,

@@ -140,7 +140,8 @@ fn table(records: &[AuditRecord]) -> Result<()> {
         return output::line("no records");
     }
     let row = |record: &AuditRecord| {
-        let by = [record.key.as_str(), &record.checked_by].join(" ");
+        let person = record.details.iter().find(|(name, _)| name.ends_with("_by")).map(|(_, person)| person);
+        let by = [record.key.as_str(), person.unwrap_or(&record.checked_by)].join(" ");
         let cells =
             [&record.id, &record.at, &record.phone_number, &what(record), by.trim(), &record.call_id, &why(record)];
         let mut row = cells.map(plain).to_vec();

@@ -133,7 +133,7 @@ fn show(preview: &RecoveryPreview) -> Result<()> {
     });
     let rows: Vec<_> = rows.collect();
     if !rows.is_empty() {
-        output::table(&["SHARD", "NODE", "REPLICA", "TERM", "LOG ENDS AT", "APPLIED", "SUPPRESSIONS"], &rows)?;
+        output::table(&["SHARD", "NODE", "REPLICA", "TERM", "LOG ENDS AT", "APPLIED", "OPT-OUTS"], &rows)?;
     }
     for node in &preview.gone {
         let others = match node.other_replicas {

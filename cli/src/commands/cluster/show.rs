@@ -21,9 +21,10 @@ use crate::output::{self, thousands};
 /// Exit code of a cluster that is not healthy.
 const NOT_HEALTHY: u8 = 1;
 /// The columns of [`node_row`].
-pub const NODE_HEAD: &[&str] = &["NODE", "ADDRESS", "ZONE", "DUTY", "REPLICAS", "LEADS", "COMING", "SIZE", "ANSWERS"];
+pub const NODE_HEAD: &[&str] =
+    &["NODE", "ADDRESS", "ZONE", "STATE", "REPLICAS", "LEADERS", "INCOMING", "SIZE", "REACHABLE"];
 /// The columns of [`shard_row`].
-pub const SHARD_HEAD: &[&str] = &["SHARD", "REPLICAS", "MAY FAIL", "SIZE", "NUMBERS", "SUPPRESSIONS", "MOVES"];
+pub const SHARD_HEAD: &[&str] = &["SHARD", "REPLICAS", "MAY FAIL", "SIZE", "NUMBERS", "OPT-OUTS", "MOVES"];
 
 /// Everything on one screen.
 pub async fn status(caller: &Caller) -> Result<ExitCode> {
@@ -86,7 +87,7 @@ pub async fn history(waiting: &Waiting, caller: &Caller) -> Result<ExitCode> {
         Output::Json | Output::Jsonl => output::list(caller.output, &answer, &answer.plans)?,
         Output::Text => {
             let rows: Vec<_> = answer.plans.iter().map(plan_row).collect();
-            output::table(&["BEGUN", "ENDED", "STATE", "MOVES", "WHY", "PLAN"], &rows)?;
+            output::table(&["STARTED", "ENDED", "STATE", "MOVES", "WHY", "PLAN"], &rows)?;
             answer.recoveries.iter().try_for_each(|past| output::line(recover::in_words(past)))?;
         }
     }
@@ -238,7 +239,7 @@ fn preview(plan: &PlanPreview) -> Result<()> {
         vec![node.node.to_string(), node.replicas_before.to_string(), node.replicas_after.to_string()]
     };
     let rows: Vec<_> = plan.nodes.iter().map(row).collect();
-    output::table(&["NODE", "REPLICAS NOW", "REPLICAS THEN"], &rows)?;
+    output::table(&["NODE", "REPLICAS NOW", "REPLICAS AFTER"], &rows)?;
     output::line(format_args!("\n{}", in_words(plan)))?;
     output::line("nothing was changed; to start these moves, run `dnc cluster apply`, `drain` or `replace`")
 }

@@ -57,5 +57,5 @@ pub fn member_table(members: &[ClusterMember]) -> Result<()> {
         vec![member.role.clone(), id, plain(&member.address), version, member.level.to_string()]
     };
     let rows: Vec<_> = members.iter().map(row).collect();
-    output::table(&["ROLE", "ID", "ADDRESS", "RELEASE", "KNOWS LEVEL"], &rows)
+    output::table(&["ROLE", "ID", "ADDRESS", "RELEASE", "FEATURE LEVEL"], &rows)
 }

@@ -14,6 +14,9 @@ use anyhow::{Context, Result};
 use clap::{Subcommand, ValueEnum};
 use dnc_core::exemption;
 use dnc_proto::v1::{Exemption, GrantExemptionRequest, ListExemptionsRequest, RevokeExemptionRequest};
+use jiff::civil::Date;
+use jiff::tz::TimeZone;
+use jiff::{Span, Timestamp};
 use serde_json::json;
 
 use super::{client, explain, plain};
@@ -170,13 +173,30 @@ async fn grant(asked: Grant) -> Result<()> {
     };
     let granted = client(&asked.caller)?.grant_exemption(request).await;
     let granted = granted.map_err(explain).context("failed to grant the exemption")?;
+    if let Some(end) = federal_end(asked.ground, &granted.since) {
+        output::warning(format_args!("for the National DNC Registry, this {} expired on {end}", granted.ground));
+    }
+    if asked.force {
+        output::note("note: an exemption never overrides an opt-out that is still active");
+    }
     match asked.caller.output {
         Output::Json | Output::Jsonl => output::json(&granted),
         Output::Text => output::line(format_args!(
-            "{} is exempt based on {} dated {}, exemption {}",
+            "recorded for {}: {} dated {}, exemption {}",
             granted.phone_number, granted.ground, granted.since, granted.exemption_id
         )),
     }
+}
+
+/// The day on which a business relationship ended under the federal rule, if it already has.
+fn federal_end(ground: Ground, since: &str) -> Option<Date> {
+    let months = match ground {
+        Ground::Purchase => exemption::Months::default().purchase,
+        Ground::Inquiry => exemption::Months::default().inquiry,
+        Ground::Consent => return None,
+    };
+    let end = since.parse::<Date>().ok()?.checked_add(Span::new().months(months)).ok()?;
+    Some(end).filter(|end| *end <= Timestamp::now().to_zoned(TimeZone::UTC).date())
 }
 
 async fn revoke(asked: Revoke) -> Result<()> {
@@ -237,6 +257,6 @@ fn table(found: &[Exemption]) -> Result<()> {
             ended,
         ]
     };
-    let head = ["NUMBER", "EXEMPTION", "GROUND", "SINCE", "EXPIRES", "SOURCE", "BY", "PROOF", "ENDED"];
+    let head = ["NUMBER", "EXEMPTION", "BASIS", "SINCE", "EXPIRES", "SOURCE", "BY", "PROOF", "ENDED"];
     output::table(&head, &found.iter().map(row).collect::<Vec<_>>())
 }

@@ -126,6 +126,13 @@ async fn create(asked: Create) -> Result<()> {
     let client = super::client(&asked.caller)?;
     let waivers = asked.settings.waives().then(|| asked.settings.waivers(Waivers::default()));
     let mut settings = RegistrySettings { waivers, ..asked.settings.read()? };
+    if settings.jurisdiction.is_none() && asked.kind == "state" {
+        output::warning(format_args!(
+            "this registry has no state, so that state's numbers can be CLEAR without its list; \
+             set it with `dnc registry update {} --jurisdiction STATE`",
+            asked.name
+        ));
+    }
     settings.jurisdiction.get_or_insert_with(|| "US".into());
     if asked.caller.tenant.is_some() && asked.owner.is_empty() {
         output::warning("--tenant does not apply here: the registry is shared by all tenants unless you pass --owner");

@@ -29,7 +29,7 @@ pub fn all(registries: &[Registry]) -> Result<()> {
             ]
         })
         .collect();
-    let head = ["NAME", "TYPE", "FOR", "STATE", "OWNER", "MAX AGE", "STALE", "VERSION", "NUMBERS", "COVERS"];
+    let head = ["NAME", "TYPE", "JURISDICTION", "STATE", "OWNER", "MAX AGE", "EXPIRES", "VERSION", "NUMBERS", "COVERS"];
     output::table(&head, &rows)
 }
 
@@ -82,7 +82,7 @@ pub fn whole(registry: &Registry) -> Result<()> {
     }
     output::line("")?;
     let rows: Vec<Vec<String>> = registry.versions.iter().map(version).collect();
-    output::table(&["VERSION", "STATE", "NUMBERS", "ADDED", "DROPPED", "LIST DATE", "COVERS", "ACTIVE SINCE"], &rows)
+    output::table(&["VERSION", "STATE", "NUMBERS", "ADDED", "REMOVED", "LIST DATE", "COVERS", "ACTIVE SINCE"], &rows)
 }
 
 /// A value, and where it comes from if it is a default that depends on the state.

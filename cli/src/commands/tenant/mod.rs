@@ -191,7 +191,7 @@ fn table(tenants: &[Tenant]) -> Result<()> {
         ]
     };
     let rows: Vec<_> = tenants.iter().map(row).collect();
-    output::table(&["NAME", "EDITION", "HOLDS", "REQUIRES"], &rows)?;
+    output::table(&["NAME", "VERSION", "SUBSCRIPTIONS", "REQUIRES"], &rows)?;
     for Tenant { name, declines, suspended, notes, .. } in tenants {
         if !declines.is_empty() {
             output::line(format_args!("{name} declines {}", declines.join(", ")))?;

@@ -139,7 +139,8 @@ fn head(record: &[u8], delimiter: u8) -> Result<Vec<String>, String> {
     }
     let known: Vec<&str> = columns().collect();
     Err(format!(
-        "the first line must be a header that includes {}; allowed columns, each at most once: {}",
+        "this is not an opt-out export (for your own list of numbers, use `dnc suppress bulk-add`): the first line must be a \
+         header that includes {}; allowed columns, each at most once: {}",
         NEEDED.join(", "),
         known.join(",")
     ))

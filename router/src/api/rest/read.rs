@@ -77,7 +77,21 @@ impl<T: DeserializeOwned> Params<T> {
     #[expect(clippy::result_large_err, reason = "a Problem is returned once per request")]
     pub fn parse(uri: &Uri) -> Result<Self, Problem> {
         let read = Query::try_from_uri(uri).map(|Query(params)| Self(params));
-        read.map_err(|_| Problem::malformed("a query parameter is missing, unknown, repeated or of the wrong type"))
+        read.map_err(|why| Problem::malformed(query_error(&why.body_text())))
+    }
+}
+
+/// Explains serde's error without the request's own text, which could be a phone number.
+fn query_error(error: &str) -> String {
+    let is_names = |text: &&str| !text.bytes().any(|byte| byte.is_ascii_digit());
+    match error
+        .rsplit_once("`, expected ")
+        .filter(|_| error.contains("unknown field"))
+        .map(|(_, names)| names)
+        .filter(is_names)
+    {
+        Some(names) => format!("unknown query parameter; expected {names}"),
+        None => "a query parameter is missing, unknown, repeated or of the wrong type".into(),
     }
 }
 
