@@ -51,7 +51,7 @@ try next:
   dnc audit history 201-555-0123
 
 Press Ctrl-C to stop. The data is kept.
-The sample list makes every other 201 number CLEAR. If you import it, do not use this data directory for real calls."
+The sample list makes all other 201 numbers CLEAR. If you import it, do not use this data directory for real calls."
     )
 }
 
