@@ -103,7 +103,7 @@ async fn the_example_that_dev_prints_works_in_any_folder() -> Result<()> {
     let cluster = Dev::start(&dnc()?, &shell.folder.path().join("data")).await?;
     let example = until(READY_LIMIT, "the example", async || {
         let printed = cluster.output()?;
-        let example = printed.split_once("try next:").and_then(|(_, rest)| rest.split_once("Ctrl-C"));
+        let example = printed.split_once("try next:").and_then(|(_, rest)| rest.split_once("Press Ctrl-C"));
         Ok(example.map(|(example, _)| example.to_owned()))
     })
     .await?;
