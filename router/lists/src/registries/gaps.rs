@@ -83,6 +83,6 @@ fn named(areas: &[Area]) -> String {
     let first = words[..words.len().min(NAMED)].join(", ");
     match words.len().saturating_sub(NAMED) {
         0 => first,
-        more => format!("{first} and {more} more"),
+        more => format!("{first} and {more} other areas"),
     }
 }
