@@ -47,7 +47,7 @@ pub fn notes(registry: &Registry, uncovered: &[Area], today: Date) -> Vec<String
         // Tenants require a federal list of their own accord: no waiver changes that.
         if registry.kind != RegistryKind::Federal {
             let waive = format!("dnc registry update {name} --waive AREAS --because REASON");
-            note.push_str(&format!("; or, if you do not need it there, waive it: {waive}"));
+            note.push_str(&format!("; or, if it is not needed there: {waive}"));
         }
         notes.push(note);
     }
