@@ -21,7 +21,7 @@ def promtool(*arguments: str) -> None:
 
 
 def sources() -> str:
-    found = [path for folder in ("router", "node", "raft-meta", "cli") for path in (ROOT / folder).glob("**/src/**/*.rs")]
+    found = [path for folder in ("router", "node", "raft-meta", "cli", "common") for path in (ROOT / folder).glob("**/src/**/*.rs")]
     return "\n".join(path.read_text() for path in found)
 
 

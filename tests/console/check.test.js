@@ -42,7 +42,7 @@ test('each verdict comes with its evidence', '', async (tab) => {
     [RULED, 'LISTED', 'a hospital'],
     [EXEMPT, 'CLEAR', 'EBR (purchase) overrides the listing'],
     [FREE, 'CLEAR', 'federal not on the list'],
-    [UNCOVERED, 'UNKNOWN', 'What to do: load one'],
+    [UNCOVERED, 'UNKNOWN', 'What to do: load a list'],
     ['555-01', 'INVALID', 'not a phone number'],
   ]) {
     await check(tab, number);

@@ -18,7 +18,11 @@ async function signIn(tab, key) {
 }
 
 const stored = (tab) =>
-  tab.evaluate(() => ({ session: Object.values(sessionStorage), local: localStorage.length, cookie: document.cookie }));
+  tab.evaluate(() => ({
+    session: Object.values(sessionStorage).sort(),
+    local: localStorage.length,
+    cookie: document.cookie,
+  }));
 
 test('a key is asked for, is kept in the tab alone, and is gone after signing out', '', async (tab) => {
   const { adminKey } = shared.router;
@@ -31,7 +35,7 @@ test('a key is asked for, is kept in the tab alone, and is gone after signing ou
   await tab.reload();
   await check(tab, '2015550100');
   await verdictIs(tab, 'LISTED');
-  assert.deepEqual(await stored(tab), { session: [adminKey], local: 0, cookie: '' });
+  assert.deepEqual(await stored(tab), { session: ['default', adminKey], local: 0, cookie: '' });
   assert.ok(![tab.url(), ...addresses].some((address) => address.includes(adminKey)));
 
   await press(tab, 'Sign out');

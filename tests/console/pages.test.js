@@ -62,7 +62,7 @@ test('a dropped file is tried first, gives its failed lines, loads and is rolled
   assert.equal(await cluster.verdict('2015550112'), 'LISTED');
   await press(tab, 'Roll back');
   await agree(tab, 'Roll back');
-  await sees(tab, /of dropped is now active$/);
+  await sees(tab, /of dropped is now active; numbers no longer listed by dropped: 1$/);
   assert.equal(await tab.getByText('is now active').count(), 1);
   assert.equal(await cluster.verdict('2015550112'), 'CLEAR');
 });
