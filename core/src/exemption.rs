@@ -128,12 +128,20 @@ impl Exemption {
         if !matches!(kind, RegistryKind::Federal | RegistryKind::State) || self.since > today {
             return false;
         }
+        match self.ground {
+            Ground::Consent => !self.ground.is_placeholder(self.since),
+            Ground::Purchase | Ground::Inquiry => self.end(months).is_some_and(|end| today < end),
+        }
+    }
+
+    /// The first day on which a business relationship no longer counts. Consent has none.
+    pub fn end(&self, months: Months) -> Option<Date> {
         let months = match self.ground {
-            Ground::Consent => return !self.ground.is_placeholder(self.since),
+            Ground::Consent => return None,
             Ground::Purchase => months.purchase,
             Ground::Inquiry => months.inquiry,
         };
-        self.since.checked_add(Span::new().months(months)).is_ok_and(|end| today < end)
+        self.since.checked_add(Span::new().months(months)).ok()
     }
 }
 

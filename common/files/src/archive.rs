@@ -8,9 +8,10 @@ use std::io::{self, Read, Seek, SeekFrom};
 
 use zip::ZipArchive;
 
-use super::input::Tracked;
-use super::name::printable_name;
-use super::{Declared, ListFileError, Options, workbook};
+use super::columns::names_callable_people;
+use super::input::ReadSeek;
+use super::name::{printable_name, some_of};
+use super::{ListFileError, Options, Purpose, workbook};
 
 /// The record at the end of a zip: 22 bytes and a comment.
 const END_BYTES: usize = 22;
@@ -27,20 +28,22 @@ pub(super) fn is_zip(head: &[u8]) -> bool {
     [b"PK\x03\x04", b"PK\x05\x06", b"PK\x07\x08"].iter().any(|magic| head.starts_with(*magic))
 }
 
-/// What to do with one list of an archive: its name, what the archive declares, its content.
-pub(super) type Visit<'a> = dyn FnMut(&str, &Declared, &mut dyn Read) -> Result<(), ListFileError> + 'a;
+/// An open zip.
+pub(super) type Archive<'a> = ZipArchive<&'a mut dyn ReadSeek>;
 
-/// Goes through every list in the archive; gives the names of the files that are no lists by their names alone.
-pub(super) fn each(
+/// Receives a member's name and content.
+type Visit<'a> = dyn FnMut(&str, &mut dyn Read) -> Result<(), ListFileError> + 'a;
+
+/// Validates a zip and opens it.
+pub(super) fn open<'a>(
     name: &str,
     length: u64,
-    source: &mut Tracked<'_>,
+    mut source: &'a mut dyn ReadSeek,
     options: &Options,
-    visit: &mut Visit<'_>,
-) -> Result<Vec<String>, ListFileError> {
+) -> Result<Archive<'a>, ListFileError> {
     let broken = |why| ListFileError::BrokenArchive { file: name.into(), why };
     let unpack = |source| ListFileError::Unpack { file: name.into(), source };
-    let files = directory(source, length).map_err(|error| ListFileError::read(name, error))?.map_err(broken)?;
+    let files = directory(&mut source, length).map_err(|error| ListFileError::read(name, error))?.map_err(broken)?;
     if files > options.max_files as u64 {
         return Err(ListFileError::TooManyFiles { file: name.into(), max: options.max_files });
     }
@@ -53,17 +56,24 @@ pub(super) fn each(
     if archive.has_overlapping_files().map_err(unpack)? {
         return Err(broken("damaged archive: its files overlap; download or create it again"));
     }
-    let outer = options.declared(name);
-    if workbook::is_workbook(&archive) {
-        return workbook::each(name, archive, &outer, visit);
-    }
     if workbook::is_open_document(&archive) {
         return Err(ListFileError::Workbook {
             file: name.into(),
             why: "OpenDocument spreadsheets (.ods) are not supported".into(),
         });
     }
-    let (mut lists, mut skipped) = (0, Vec::new());
+    Ok(archive)
+}
+
+/// Visits every member. Returns the names of those that an operating system added.
+pub(super) fn each(
+    name: &str,
+    mut archive: Archive<'_>,
+    options: &Options,
+    visit: &mut Visit<'_>,
+) -> Result<Vec<String>, ListFileError> {
+    let unpack = |source| ListFileError::Unpack { file: name.into(), source };
+    let (mut members, mut names, mut skipped) = (Vec::new(), Vec::new(), Vec::new());
     for at in 0..archive.len() {
         let entry = archive.by_index_raw(at).map_err(unpack)?;
         let file = printable_name(&entry.name().map_err(unpack)?);
@@ -77,18 +87,25 @@ pub(super) fn each(
         if entry.encrypted() {
             return Err(ListFileError::Encrypted { file });
         }
-        if file.to_ascii_lowercase().ends_with(".zip") {
-            return Err(ListFileError::NestedArchive { file });
-        }
-        drop(entry);
-        let mut entry = archive.by_index(at).map_err(unpack)?;
-        visit(&file, &outer, &mut entry)?;
-        lists += 1;
+        members.push(at);
+        names.push(file);
     }
-    if lists == 0 {
+    if members.is_empty() {
         return Err(ListFileError::Empty { file: name.into() });
     }
+    reject_mixed_audience(name, &names, options)?;
+    for (at, file) in members.into_iter().zip(&names) {
+        visit(file, &mut archive.by_index(at).map_err(unpack)?)?;
+    }
     Ok(skipped)
+}
+
+/// Rejects an export that has a member or sheet of subscribers next to others, such as one of opt-outs.
+pub(super) fn reject_mixed_audience(name: &str, parts: &[String], options: &Options) -> Result<(), ListFileError> {
+    if options.purpose == Purpose::List && parts.len() > 1 && parts.iter().any(|part| names_callable_people(part)) {
+        return Err(ListFileError::MixedAudience { file: name.into(), parts: some_of(parts) });
+    }
+    Ok(())
 }
 
 /// What a Mac puts into every zip next to the real files.

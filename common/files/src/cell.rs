@@ -4,9 +4,9 @@
 //! that nobody sees, what spreadsheets put around a number, extensions, several numbers side by side. Nothing is taken
 //! in part: a cell gives all of its numbers, or is bad.
 
-use super::LineError;
 use super::decode::text_of;
-use super::field::{local_number, not_digits};
+use super::field::{Country, local_number, not_digits};
+use super::{LineError, Options};
 use dnc_core::number::PhoneNumber;
 use dnc_core::typed;
 
@@ -34,6 +34,12 @@ pub(super) fn number(text: &[u8], one: &One<'_>) -> Result<PhoneNumber, LineErro
         let plain = typed::plain(&text_of(text)).ok_or(why)?;
         single(&plain, one).ok_or_else(|| cause(&plain).unwrap_or(why))
     })
+}
+
+/// The one number in a cell, read with the default country of the options.
+pub fn phone_number(cell: &str, options: &Options) -> Option<PhoneNumber> {
+    let country = Country::new(options).ok()?;
+    number(cell.as_bytes(), &|text| country.separated_number(text)).ok()
 }
 
 #[cold]
@@ -126,8 +132,6 @@ fn cause(plain: &str) -> Option<LineError> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::Options;
-    use super::super::field::Country;
     use super::*;
 
     const A: u64 = 12_015_550_100;

@@ -1,5 +1,7 @@
 //! What the columns of a table hold, by their names.
 
+use super::sample::Content;
+
 /// Parts of a name that stand for phone numbers, whatever else it says.
 const PHONE: [&str; 8] = ["phone", "telefon", "telefón", "mobile", "cellular", "landline", "msisdn", "rufnummer"];
 /// The same, as a word of its own.
@@ -34,14 +36,37 @@ const ABOUT: [&str; 21] = [
 const PARTIES: [&str; 9] = ["from", "to", "caller", "callee", "agent", "sender", "recipient", "our", "own"];
 const CALLING_CODE: [&str; 8] =
     ["countrycode", "callingcode", "dialcode", "dialingcode", "diallingcode", "phonecode", "isdcode", "phonecountry"];
-const NOT_TO_CALL: [&str; 8] =
-    ["donotcall", "donotphone", "donotcontact", "optout", "optedout", "unsubscribed", "verdict", "resultcode"];
+const NOT_TO_CALL: [&str; 9] = [
+    "donotcall",
+    "donotallowphone",
+    "donotphone",
+    "donotcontact",
+    "optout",
+    "optedout",
+    "unsubscribed",
+    "verdict",
+    "resultcode",
+];
 /// What else than calls a person may have asked for, or not: a flag about these says nothing of calls.
 const NOT_CALLS: [&str; 8] = ["email", "emails", "mail", "mailing", "sms", "text", "fax", "newsletter"];
 const MAY_CALL: [&str; 5] = ["maycall", "oktocall", "callable", "optin", "optedin"];
 /// The names of columns that make a table a list of changes; `opstype` is India's.
 const ACTION: [&str; 8] =
     ["action", "actiontype", "change", "changetype", "operation", "operationtype", "opstype", "optype"];
+
+/// Words for columns whose digits are plainly not numbers to call.
+const UNRELATED: &str = "order account acct id uuid guid fax ssn social invoice case ticket policy ref reference zip postal \
+    postcode npi ein tin tax serial sku upc isbn tracking amount balance price total revenue loan card routing license claim \
+    confirmation transaction employee member membership date time timestamp created updated dob ip note notes comment \
+    comments description reason proof source because";
+/// Words for the parties of a call, in names that have no word for a phone.
+const LINES: &str = "callerid cid ani dnis did outbound originator originating src";
+/// Parts of names of columns that mark a person who must not be called, but do not select rows.
+const WARNINGS: &str =
+    "litigat plaintiff complain blacklist blocklist blocked suppress unsub optout optedout donotcall revoked";
+/// The words that flag and phone columns have in common with all others of their kind.
+const GENERIC: &str =
+    "dnc do not call calls contact allow opt opted out in may ok to callable flag is on phone number no tel telephone";
 
 /// What a column holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,6 +84,14 @@ pub(super) enum Role {
     Flag { callable: bool },
     /// Whether the number comes on a list or goes off it.
     Action,
+    /// An opt-out date, a litigator mark or similar.
+    Warning,
+    /// A status in the sender's own vocabulary.
+    Status,
+    /// A party of a call. If it contains numbers, they may be the company's own.
+    Party,
+    /// Plainly not numbers to call, whatever its digits look like.
+    Unrelated,
     /// Anything else.
     Other,
 }
@@ -83,8 +116,14 @@ impl Role {
         let has_word = |list: &[&str]| words.iter().any(|word| list.contains(&word.as_str()));
         let stem = PHONE.iter().find(|stem| normal.contains(**stem));
         let about = stem.is_some_and(|stem| ABOUT.contains(&normal.replacen(stem, "", 1).as_str())) || has_word(&ABOUT);
-        let is_flag =
-            !has_word(&["date", "reason", "source", "id"]) && !has_word(&NOT_CALLS) && !normal.contains("email");
+        let is_flag = !has_word(&["date", "time", "timestamp", "ip", "reason", "source", "id"])
+            && !has_word(&NOT_CALLS)
+            && !normal.contains("email");
+        let has_any = |list: &str| words.iter().any(|word| is_among(list, word));
+        let is_email = normal.contains("email") || has_word(&["mail", "newsletter"]);
+        let is_warning = (has_word(&["dnc"]) || WARNINGS.split(' ').any(|part| normal.contains(part)))
+            && !has_word(&NOT_CALLS)
+            && !has_word(&["reason", "source", "id", "type", "ip", "checked", "check", "scrub", "scrubbed"]);
         match () {
             () if ACTION.contains(&normal.as_str()) => Self::Action,
             () if normal == "npa" || normal.contains("areacode") => Self::AreaCode,
@@ -94,8 +133,57 @@ impl Role {
             () if !about && (stem.is_some() || has_word(&PHONE_WORDS)) => Self::Number { of_party: has_word(&PARTIES) },
             () if NUMBER.contains(&normal.as_str()) => Self::Number { of_party: false },
             () if has_word(&["dnc"]) && is_flag && !has_word(&["type"]) => Self::Flag { callable: false },
+            () if is_warning && !is_email => Self::Warning,
+            () if has_any(LINES) || normal.contains("callerid") => Self::Party,
+            () if has_any(UNRELATED) || (is_email && has_word(&["status", "marketing"])) => Self::Unrelated,
+            () if has_word(&["status", "subscription", "disposition"]) && !is_email => Self::Status,
+            () if has_word(&PARTIES) && !is_email => Self::Party,
             () => Self::Other,
         }
+    }
+}
+
+fn is_among(list: &str, word: &str) -> bool {
+    list.split(' ').any(|known| known == word)
+}
+
+pub(super) fn mentions_dnc(name: &str) -> bool {
+    words(name).iter().any(|word| word == "dnc")
+}
+
+pub(super) fn is_text_message(name: &str) -> bool {
+    words(name).iter().any(|word| is_among("sms text whatsapp", word))
+}
+
+/// Whether the name of a file or sheet says that its people may be called.
+pub(super) fn names_callable_people(name: &str) -> bool {
+    let name = format!(" {} ", words(name.rsplit('/').next().unwrap_or(name)).join(" "));
+    let has = |phrases: &[&str]| phrases.iter().any(|phrase| name.contains(&format!(" {phrase} ")));
+    has(&["subscribed", "opted in", "opt in", "opt ins", "optin", "optins", "callable", "ok to call"])
+        && !has(&["un", "not"])
+}
+
+/// The words that tell which phone a column is about: `home` for both `Home Phone` and `DNC_Home`.
+pub(super) fn owner_words(name: &str) -> Vec<String> {
+    let words = words(name).into_iter().filter(|word| !is_among(GENERIC, word));
+    words.map(|word| if word == "cell" { "mobile".into() } else { word }).collect()
+}
+
+/// Whether a column without a name marks rows as added or deleted.
+pub(super) fn is_deletion(content: &Content<'_>) -> bool {
+    let deletes = |cell: &str| is_among("d del delete deleted remove removed", &normal(cell));
+    content.any(deletes) && content.all(|cell| deletes(cell) || is_among("a add added", &normal(cell)))
+}
+
+/// Whether a status means that its number must not be called. `None` if its meaning is unknown.
+pub(super) fn status_bars(text: &str) -> Option<bool> {
+    match normal(text).as_str() {
+        "dncl" | "dncc" | "stop" | "stopped" | "blocked" | "suppressed" | "unsubscribe" | "donotcontact"
+        | "litigator" => Some(true),
+        "resubscribed" | "neversubscribed" | "notsubscribed" | "nonsubscribed" | "consented" | "oktocall"
+        | "callable" => Some(false),
+        // Yes, no and single letters have no fixed meaning here.
+        word => bars(word, false).filter(|barred| word.len() > 1 && bars(word, true) == Some(*barred)),
     }
 }
 
@@ -123,9 +211,9 @@ fn words(name: &str) -> Vec<String> {
 /// Whether a flag says that its number must not be called; `None` if it says neither. What yes and no mean depends on the
 /// column; other words mean the same in each.
 pub(super) fn bars(text: &str, callable: bool) -> Option<bool> {
-    const BARRED: [&str; 9] =
-        ["d", "dnc", "listed", "donotcall", "optout", "optedout", "unsubscribed", "revoked", "withdrawn"];
-    const FREE: [&str; 6] = ["c", "clear", "clean", "optin", "optedin", "subscribed"];
+    const BARRED: [&str; 10] =
+        ["d", "donotallow", "dnc", "listed", "donotcall", "optout", "optedout", "unsubscribed", "revoked", "withdrawn"];
+    const FREE: [&str; 7] = ["c", "allow", "clear", "clean", "optin", "optedin", "subscribed"];
     const YES: [&str; 7] = ["yes", "y", "true", "t", "1", "x", "on"];
     const NO: [&str; 6] = ["no", "n", "false", "f", "0", "off"];
     let text = normal(text);
@@ -198,6 +286,10 @@ pub(super) fn calling_code(name: &str) -> Option<u16> {
         "vct",
         "vi",
     ];
+    // Most rows of most files: no allocation.
+    if ["us", "usa", "united states"].iter().any(|known| name.eq_ignore_ascii_case(known)) {
+        return Some(1);
+    }
     let name = normal(name);
     match name.as_str() {
         known if NORTH_AMERICA.contains(&known) => Some(1),
@@ -260,7 +352,7 @@ mod tests {
         for name in
             ["Phone Type", "phonetype", "phone_ext", "Phone Status", "contact", "fax", "case number", "label", "hotel"]
         {
-            assert_eq!(Role::of(name), Role::Other, "{name}");
+            assert!(!matches!(Role::of(name), Role::Number { .. }), "{name}");
         }
         assert_eq!(Role::of("call 201-555-0100 by phone"), Role::Other, "a sentence");
     }
@@ -278,7 +370,7 @@ mod tests {
             ("on_dnc_list", Role::Flag { callable: false }),
             ("OptedOut", Role::Flag { callable: false }),
             ("may_call", Role::Flag { callable: true }),
-            ("opt_out_date", Role::Other),
+            ("opt_out_date", Role::Warning),
             ("Email Opt Out", Role::Other),
             ("Unsubscribed from all email", Role::Other),
             ("SMS opt in", Role::Other),

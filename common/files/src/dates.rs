@@ -5,6 +5,8 @@
 
 use std::borrow::Cow;
 
+use jiff::civil::Date;
+
 use super::decode::text_of;
 use super::pattern::Pattern;
 use super::{LineError, time};
@@ -17,7 +19,7 @@ const BETWEEN: [&str; 4] = ["/", "-", ".", " "];
 const CLOCKS: [&str; 5] = ["", " %H:%M", " %H:%M:%S", " %I:%M %p", " %I:%M:%S %p"];
 
 /// The ways to write times that fit those of a file.
-pub(super) struct Dates {
+pub struct Dates {
     ways: Vec<Pattern>,
 }
 
@@ -44,8 +46,20 @@ impl Dates {
         Self { ways }
     }
 
+    /// The day of a date or timestamp. With a time zone, it is the earlier of the local day and the day in UTC.
+    pub fn day(&self, text: &str) -> Result<Date, LineError> {
+        // Eight digits alone may as well be an order number.
+        if text.bytes().all(|byte| byte.is_ascii_digit()) {
+            return Err(LineError::Time);
+        }
+        let text = text.strip_suffix(" UTC").unwrap_or(text);
+        let day = self.read(text.as_bytes())?.0.date();
+        let local = text.as_bytes().get(..10).and_then(time::iso);
+        Ok(local.map_or(day, |(local, _)| local.date().min(day)))
+    }
+
     /// The time that a text is, in all ways that are left.
-    pub fn read(&self, text: &[u8]) -> Result<time::Read, LineError> {
+    pub(super) fn read(&self, text: &[u8]) -> Result<time::Read, LineError> {
         if let Some(read) = time::iso(text) {
             return Ok(read);
         }
@@ -54,6 +68,19 @@ impl Dates {
         let first = readings.next().ok_or(LineError::Time)?;
         if readings.all(|other| other == first) { Ok(first) } else { Err(LineError::DayOrMonth) }
     }
+}
+
+/// Whether a text is a date that stands for "no date": the zero of a database or a spreadsheet.
+pub fn is_placeholder_date(text: &str) -> bool {
+    let mut parts = text.split(|c: char| !c.is_ascii_digit());
+    let parts: [&str; 3] = std::array::from_fn(|_| parts.next().unwrap_or_default());
+    let (year, rest) =
+        if parts[0].len() == 4 { (parts[0], [parts[1], parts[2]]) } else { (parts[2], [parts[0], parts[1]]) };
+    let ([Ok(one), Ok(other)], 4) = (rest.map(str::parse::<u8>), year.len()) else { return false };
+    matches!(
+        (year.parse::<u16>(), one.min(other), one.max(other)),
+        (Ok(..=1904), ..) | (Ok(1970), 1, 1) | (Ok(1969), 12, 31)
+    )
 }
 
 /// A text without what nobody sees in it: some programs put a narrow space in front of AM and PM.

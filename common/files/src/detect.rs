@@ -3,21 +3,37 @@
 use memchr::{memchr, memchr_iter};
 
 use super::change::{is_given_back, looks_like_change};
+use super::decode::text_of;
 use super::field::Country;
-use super::input::LineLimit;
-use super::{Format, ListFileError, Options, header, text};
+use super::input::Input;
+use super::{Format, ListFileError, Options, Purpose, header, text};
 
 /// How many lines are looked at before a file counts as unknown: its first lines may be bad ones.
 const MAX_LINES: usize = 100;
 
-/// Looks at the beginning of a file; `is_whole` if that is all of it.
-pub(super) fn format_of(
-    name: &str,
-    head: &[u8],
-    is_whole: bool,
-    limit: LineLimit<'_>,
-    options: &Options,
-) -> Result<Format, ListFileError> {
+/// Phrases of error messages.
+const ERROR_WORDS: [&str; 12] = [
+    "expired",
+    "error",
+    "denied",
+    "unauthorized",
+    "sign in",
+    "log in",
+    "help desk",
+    "try again",
+    "unavailable",
+    "not found",
+    "forbidden",
+    "maintenance",
+];
+
+/// The format that the options set, or else the one that the start of the file shows.
+pub(super) fn format(input: &Input<'_, '_>, options: &Options) -> Result<Format, ListFileError> {
+    let (name, head, is_whole, limit) = (input.name(), input.window(), input.is_at_end(), input.limit());
+    reject_messages(input)?;
+    if let Some(format) = options.format {
+        return Ok(format);
+    }
     let country = Country::new(options)?;
     let start = head.trim_ascii_start();
     if start.is_empty() && is_whole {
@@ -42,6 +58,9 @@ pub(super) fn format_of(
             false => Ok(Format::Csv),
         };
     }
+    if options.csv_column.is_some() && options.purpose == Purpose::Leads {
+        return Err(ListFileError::Column { file: name.into(), found: Vec::new() });
+    }
     let lines = head
         .split_inclusive(|&byte| byte == b'\n')
         .filter(|line| is_whole || line.ends_with(b"\n"))
@@ -62,6 +81,31 @@ pub(super) fn format_of(
         }
     }
     Err(unknown())
+}
+
+/// Rejects what a failed download leaves. A help desk's number in it must not become the list.
+pub(super) fn reject_messages(input: &Input<'_, '_>) -> Result<(), ListFileError> {
+    let head = input.window().trim_ascii_start();
+    if head.starts_with(b"<") {
+        let start = text_of(&head[..head.len().min(4_096)]).to_lowercase();
+        if ["<!doctype html", "<html", "<body", "<table"].iter().any(|tag| start.contains(tag)) {
+            return Err(ListFileError::WebPage { file: input.name().into() });
+        }
+    } else if input.is_at_end() && is_prose(&text_of(head).to_lowercase()) {
+        return Err(ListFileError::Prose { file: input.name().into() });
+    }
+    Ok(())
+}
+
+/// Whether a whole text is sentences with a few phone numbers at most, rather than a short list under a title.
+fn is_prose(text: &str) -> bool {
+    let lines = || text.lines().map(str::trim);
+    let numbers = lines().filter(|line| line.bytes().filter(u8::is_ascii_digit).count() >= 7).count();
+    if numbers > 3 || text.contains(['\t', '|']) || text.replace(", ", "").replace("; ", "").contains([',', ';']) {
+        return false;
+    }
+    let sentences = lines().filter(|line| line.ends_with(['.', ':', '!']) && line.split(' ').count() >= 2).count();
+    sentences > numbers.max(1) || (sentences > 0 && ERROR_WORDS.iter().any(|word| text.contains(word)))
 }
 
 /// Digits that are no number still tell what the file is meant to be; the reader will say what is wrong with them.

@@ -116,6 +116,15 @@ pub enum LineError {
     /// The number begins with the code of another country than its line names.
     #[error("the number does not match the line's country: write it with a plus sign and its country code")]
     OtherCountry,
+    /// A phone number in a column that had none, or few, in the first rows.
+    #[error(
+        "a phone number is in a column that is not read: put \"phone\" in that column's name, or select the phone \
+         columns with --csv-column"
+    )]
+    UnreadNumber,
+    /// A row of a removal file that says that its number must not be called.
+    #[error("the row is marked do-not-call: delete it, or pass --csv-column to remove the numbers of all rows")]
+    MarkedDoNotCall,
 }
 
 /// Why a list file is refused.
@@ -137,11 +146,65 @@ pub enum ListFileError {
     #[error(
         "{file}: unknown format; expected one number per line, a change list, XML with <list>, <ac> and <ph> \
          tags, vCards, or a header with a column such as phone, mobile or number. Name the number column phone, \
-         or select it in a list import with csv_column (dnc import --csv-column 2)"
+         or select it with csv_column (--csv-column 2)"
     )]
     UnknownFormat {
         /// The file's name.
         file: String,
+    },
+    /// HTML, usually from a failed download.
+    #[error(
+        "{file}: this is a web page, not a list; download the list again, or if the page shows a table, open it in a \
+         spreadsheet and save it as CSV"
+    )]
+    WebPage {
+        /// The file's name.
+        file: String,
+    },
+    /// Prose, usually from a failed download.
+    #[error("{file}: this is an error message or other prose, not a list; read it, then download the list again")]
+    Prose {
+        /// The file's name.
+        file: String,
+    },
+    /// JSON that cannot be converted to a table.
+    #[error("{file}: cannot read this JSON file: {why}; export it again, or as CSV")]
+    Json {
+        /// The file's name.
+        file: String,
+        /// What is wrong with it.
+        why: String,
+    },
+    /// A format that has no rows to scrub.
+    #[error("{file}: this is {what}, not a lead file; export the leads as CSV or .xlsx with a header")]
+    NotLeads {
+        /// The file's name.
+        file: String,
+        /// What it is.
+        what: &'static str,
+    },
+    /// An export that contains subscribers as well as opt-outs.
+    #[error(
+        "{file}: some of its parts seem to list people who may be called ({parts}); load only the opt-outs, as a separate file"
+    )]
+    MixedAudience {
+        /// The name of the archive or workbook.
+        file: String,
+        /// Its members or sheets.
+        parts: String,
+    },
+    /// Flag or status columns that leave open which rows belong on the list.
+    #[error(
+        "{file} line {line}: {why}; keep only the rows that must not be called, and select their phone columns with \
+         csv_column (--csv-column)"
+    )]
+    UnclearRows {
+        /// The file's name.
+        file: String,
+        /// The line, counted from 1.
+        line: u64,
+        /// Which columns are unclear, and why.
+        why: String,
     },
     /// A list of additions and deletions whose layout is not known.
     #[error("{file}: unknown change list layout; use `number,time,A|D` lines, or describe the layout in a mapping")]
@@ -245,7 +308,7 @@ pub enum ListFileError {
         max: usize,
     },
     /// An archive within an archive.
-    #[error("{file}: nested archives are not supported; extract the inner archive first")]
+    #[error("{file}: this inner archive is nested too deeply or larger than 64 MiB; extract it first")]
     NestedArchive {
         /// The inner archive's name.
         file: String,
@@ -299,7 +362,7 @@ pub enum ListFileError {
     /// No column that holds the numbers, or several of which one may hold those of the callers.
     #[error(
         "{file}: cannot determine the phone number column ({}); keep a single number column named phone, or \
-         select it in a list import with csv_column (dnc import --csv-column)",
+         select the columns with csv_column (--csv-column)",
         columns(.found)
     )]
     Column {
@@ -351,6 +414,14 @@ impl LineError {
 // === impl ListFileError ===
 
 impl ListFileError {
+    /// Whether the text has no phone column at all.
+    pub(super) fn is_no_table(&self) -> bool {
+        match self {
+            Self::Column { found, .. } => found.is_empty(),
+            other => matches!(other, Self::UnknownFormat { .. } | Self::Prose { .. }),
+        }
+    }
+
     pub(super) fn read(file: &str, source: io::Error) -> Self {
         Self::Read { file: file.into(), source }
     }

@@ -24,6 +24,8 @@ impl Country {
             Some(given) if code == 1 && given != 10 => return Err(ListFileError::DefaultCountry),
             Some(given @ 4..=14) => Some(u32::from(given)),
             Some(_) => return Err(ListFileError::DefaultCountry),
+            // Australia has longer service numbers too, but they are not on lists.
+            None if code == 61 => Some(9),
             None => usual_digits(code),
         };
         if is_country_code(code) { Ok(Self { code, national_digits }) } else { Err(ListFileError::DefaultCountry) }
@@ -74,6 +76,8 @@ impl Country {
         let national = match digits {
             _ if digits < national_digits => return Err(LineError::TooFewDigits),
             _ if digits == national_digits => value,
+            // These countries write their national numbers with a trunk prefix.
+            _ if digits == national_digits + 1 && value < scale && matches!(self.code, 44 | 61 | 91) => value,
             _ if has_code => value % scale,
             _ => return Err(LineError::TooManyDigits),
         };

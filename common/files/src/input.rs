@@ -51,6 +51,10 @@ pub(super) struct Input<'a, 'b> {
     at_end: bool,
     /// Whether lines end in carriage returns alone, as old programs on a Mac write them. They are read as line feeds.
     returns_end_lines: bool,
+    /// In such a file, the buffer as it was before the conversion.
+    original: Vec<u8>,
+    has_bom: bool,
+    stop: u64,
     limit: LineLimit<'a>,
 }
 
@@ -75,10 +79,12 @@ pub(super) struct Line<'a> {
     pub bytes: &'a [u8],
     /// Where it begins in the file.
     pub offset: u64,
+    /// Its line ending in the file; empty if it has none.
+    pub end: &'static str,
 }
 
 /// The size of the buffer: room for the longest line that is allowed, and for reading on behind it.
-pub(super) fn buffer_bytes(options: &Options) -> usize {
+fn buffer_bytes(options: &Options) -> usize {
     BUFFER_BYTES.max(options.max_line_bytes.min(MAX_LINE_BYTES) * 2)
 }
 
@@ -134,8 +140,8 @@ impl<'a> Budget<'a> {
         Self { max_bytes: options.max_bytes, ratio, used: 0, position, reported: 0, progress }
     }
 
-    fn spend(&mut self, bytes: usize, file: &str) -> Result<(), ListFileError> {
-        self.used = self.used.saturating_add(bytes as u64);
+    pub fn spend(&mut self, bytes: u64, file: &str) -> Result<(), ListFileError> {
+        self.used = self.used.saturating_add(bytes);
         if self.used > self.max_bytes {
             return Err(ListFileError::TooLarge { file: file.into(), max: self.max_bytes });
         }
@@ -166,6 +172,9 @@ impl<'a, 'b> Input<'a, 'b> {
             offset: 0,
             at_end: false,
             returns_end_lines: false,
+            original: Vec::new(),
+            has_bom: false,
+            stop: u64::MAX,
             limit: LineLimit { file: name, max },
         }
     }
@@ -198,11 +207,13 @@ impl<'a, 'b> Input<'a, 'b> {
     /// Reads the beginning: passes over a byte order mark, and finds out how lines end.
     pub fn begin(&mut self) -> Result<(), ListFileError> {
         self.fill()?;
-        if self.window().starts_with(BYTE_ORDER_MARK) {
+        self.has_bom = self.window().starts_with(BYTE_ORDER_MARK);
+        if self.has_bom {
             self.consume(BYTE_ORDER_MARK.len());
         }
         self.returns_end_lines = ends_in_return(self.window());
         if self.returns_end_lines {
+            self.original = self.buffer.to_vec();
             returns_to_line_feeds(&mut self.buffer[self.start..self.end]);
         }
         Ok(())
@@ -210,7 +221,13 @@ impl<'a, 'b> Input<'a, 'b> {
 
     /// Reads until the buffer is full or the file ends; false if nothing came.
     pub fn fill(&mut self) -> Result<bool, ListFileError> {
+        if !self.at_end && self.offset > self.stop {
+            return Err(ListFileError::TooLarge { file: self.name.into(), max: self.stop });
+        }
         self.buffer.copy_within(self.start..self.end, 0);
+        if self.returns_end_lines {
+            self.original.copy_within(self.start..self.end, 0);
+        }
         self.end -= self.start;
         self.start = 0;
         let before = self.end;
@@ -219,10 +236,12 @@ impl<'a, 'b> Input<'a, 'b> {
                 Ok(0) => self.at_end = true,
                 Ok(count) => {
                     if self.returns_end_lines {
+                        let new = self.end..self.end + count;
+                        self.original[new.clone()].copy_from_slice(&self.buffer[new]);
                         returns_to_line_feeds(&mut self.buffer[self.end..self.end + count]);
                     }
                     self.end += count;
-                    self.budget.spend(count, self.name)?;
+                    self.budget.spend(count as u64, self.name)?;
                 }
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) => return Err(ListFileError::read(self.name, error)),
@@ -267,7 +286,32 @@ impl<'a, 'b> Input<'a, 'b> {
         let (start, offset) = (self.start, self.offset);
         self.consume(length);
         let bytes = &self.buffer[start..start + length];
-        Ok((!bytes.is_empty()).then_some(Line { bytes, offset }))
+        Ok((!bytes.is_empty()).then_some(Line { bytes, offset, end: self.ending(start, start + length) }))
+    }
+
+    /// The original ending of a line in the buffer.
+    fn ending(&self, start: usize, end: usize) -> &'static str {
+        match &(if self.returns_end_lines { &self.original[..] } else { &self.buffer[..] })[start..end] {
+            [.., b'\r', b'\n'] => "\r\n",
+            [.., b'\n'] => "\n",
+            [.., b'\r'] if self.returns_end_lines => "\r",
+            _ => "",
+        }
+    }
+
+    /// The ending of the next line, or `\n` if it has none.
+    pub fn line_ending(&self) -> &'static str {
+        memchr(b'\n', self.window()).map_or("\n", |at| self.ending(self.start, self.start + at + 1))
+    }
+
+    /// Whether the file starts with a UTF-8 byte order mark.
+    pub fn has_bom(&self) -> bool {
+        self.has_bom
+    }
+
+    /// Makes reading fail with [`ListFileError::TooLarge`] beyond this offset.
+    pub fn stop_at(&mut self, offset: u64) {
+        self.stop = offset;
     }
 
     /// The limit on lines and tags.

@@ -7,15 +7,16 @@
 //! It never opens files, never keeps more than a buffer of them in memory, and never infers which areas a list covers
 //! from the numbers in it: coverage is what a file's name and tags declare ([`Declared`]).
 //!
-//! [`read`] below is the way in, and [`preview()`] the way to look first. From there: `archive.rs` unpacks zips,
-//! `decode.rs` makes UTF-8 of UTF-16, `detect.rs` tells the format, `text.rs`, `change.rs`, `xml.rs` and `mapped.rs` each
-//! read one, `field.rs` and `time.rs` turn digits into numbers and times, `tally.rs` counts and judges, `input.rs` holds
-//! the buffer and the limits. [`Changes`] puts the items of change lists in order.
+//! The entry points are [`read`] for lists, [`preview()`] for their first rows, [`rows`] for opt-outs, [`leads`] for lead
+//! files and [`table`] for exemptions. All get their text from `walk.rs`, which unpacks archives (`archive.rs`), gzip,
+//! workbooks (`workbook.rs`), JSON (`json.rs`) and UTF-16 (`decode.rs`). `input.rs` has the buffer and the limits.
 //!
-//! What people make takes more: `table.rs` reads tables, plain lines and address books, with `header.rs` and
-//! `columns.rs` for what columns mean, `records.rs` for rows of several lines, and `cell.rs` for numbers as they are
-//! typed; `workbook.rs` makes tables of sheets. [`ReadAs`] tells what was decided, [`Rejects`] gives back what did not
-//! load, and [`rows`] hands on whole rows. [`table`] reads tables in which nothing may be guessed.
+//! `detect.rs` identifies the format. `text.rs`, `change.rs`, `xml.rs` and `mapped.rs` each read one, `field.rs` and `time.rs`
+//! parse numbers and times, and `tally.rs` counts and validates. [`Changes`] orders the items of change lists.
+//!
+//! `table.rs` reads tables, plain lines and address books. `header.rs` finds the header, `meaning.rs` assigns the columns their
+//! roles by name (`columns.rs`) and content (`sample.rs`), `flags.rs` selects rows, `records.rs` joins multiline rows, and
+//! `cell.rs` parses typed numbers. [`ReadAs`] reports what was decided, and [`Rejects`] returns the rows that did not load.
 
 mod archive;
 mod cell;
@@ -29,10 +30,14 @@ mod detect;
 mod entry;
 mod error;
 mod field;
+mod flags;
 mod header;
 mod input;
+mod json;
+mod leads;
 mod mapped;
 mod mapping;
+mod meaning;
 mod name;
 mod options;
 mod pattern;
@@ -42,6 +47,7 @@ mod read_as;
 mod records;
 mod rejects;
 mod rows;
+mod sample;
 mod split;
 pub mod spreadsheet;
 mod summary;
@@ -49,35 +55,36 @@ mod table;
 mod tally;
 mod text;
 mod time;
+mod walk;
 mod workbook;
 mod xml;
 
-use std::cell::Cell;
-use std::io::{self, Cursor, Read, Seek, SeekFrom};
+use std::io::{Read, Seek};
 
+pub use cell::phone_number;
 pub use changes::{AmbiguousChange, BlockChange, Changes, Latest, Settled, TooManyChanges};
+pub use dates::{Dates, is_placeholder_date};
 pub use decode::{Encoding, text_of, utf8};
 pub use dnc_core::list_name::{BadNamePattern, Declared, NamePattern, declared_by, declared_by_name};
 pub use dnc_core::registry::{Format, UnknownFormatName};
 pub use entry::{Action, Entry, ListChange, ListKind};
 pub use error::{LineError, ListFileError, SinkError};
+pub use leads::{LeadPhone, LeadRow, LeadSink, LeadTable, leads};
 pub use mapping::{
     ActionColumn, BadMapping, Columns, Layout, Mapping, NumberColumns, Position, TimeColumn, TimeFormat,
 };
-pub use options::Options;
+pub use options::{Options, Purpose};
 pub use plain::{Cells, table};
 pub use preview::{FilePreview, Preview, preview};
 pub use read_as::ReadAs;
 pub use rejects::{REASON_COLUMN, Rejects};
 pub use rows::{FileRow, rows};
+pub use split::cell_spans;
 pub use summary::{BadLine, FileSummary, Summary, Times};
 
-use decode::FromUtf16;
-use input::{Budget, Input, ReadSeek, Tracked};
+use input::Input;
 use tally::{Sink, Tally};
-
-/// How Excel's files began before they were archives, and begin if they have a password.
-const OLD_WORKBOOK: &[u8] = b"\xd0\xcf\x11\xe0";
+use walk::{Part, walk};
 
 /// Reads a list file, or a zip of them, from its beginning, and hands every number, or every change, to `sink`.
 ///
@@ -98,114 +105,40 @@ where
     R: Read + Seek,
     E: Into<SinkError>,
 {
-    let name = name::printable_name(name);
     let mut sink = Sink(sink);
-    let tally = Tally::new(options, &mut sink);
-    read_any(&name, &mut input, options, tally, progress)
-}
-
-fn read_any(
-    name: &str,
-    input: &mut dyn ReadSeek,
-    options: &Options,
-    mut tally: Tally<'_>,
-    progress: &mut dyn FnMut(u64),
-) -> Result<Summary, ListFileError> {
-    let (length, magic) = measure(input).map_err(|source| ListFileError::read(name, source))?;
-    let position = Cell::new(0);
-    let mut source = Tracked::new(input, &position);
-    if archive::is_zip(&magic) {
-        let mut budget = Budget::new(options, Some(length), &position, progress);
-        let skipped = archive::each(name, length, &mut source, options, &mut |file, outer, source| {
-            read_file(file, outer, source, options, &mut budget, &mut tally)
-        })?;
-        tally.skip(skipped);
-    } else {
-        let mut budget = Budget::new(options, None, &position, progress);
-        read_file(name, &Declared::default(), &mut source, options, &mut budget, &mut tally)?;
-    }
+    let mut tally = Tally::new(options, &mut sink);
+    let skipped =
+        walk(name, &mut input, options, progress, &mut |part, input| read_part(part, input, options, &mut tally))?;
+    tally.skip(skipped);
     tally.refuse_deletions_alone(options)?;
     tally.finish()
 }
 
-/// Reads one list that is not packed. `outer` is what the archive around it declares.
-fn read_file(
-    name: &str,
-    outer: &Declared,
-    source: &mut dyn Read,
+/// Reads one list.
+fn read_part(
+    part: &Part<'_>,
+    input: &mut Input<'_, '_>,
     options: &Options,
-    budget: &mut Budget<'_>,
     tally: &mut Tally<'_>,
 ) -> Result<(), ListFileError> {
-    decoded(name, source, &mut |source, encoding| read_text(name, outer, source, encoding, options, budget, tally))
-}
-
-/// Hands on a source as UTF-8, or as what is read like it, and says what it was.
-fn decoded(
-    name: &str,
-    source: &mut dyn Read,
-    then: &mut dyn FnMut(&mut dyn Read, Encoding) -> Result<(), ListFileError>,
-) -> Result<(), ListFileError> {
-    let (head, length) = decode::head_of(source).map_err(|error| ListFileError::read(name, error))?;
-    let head = &head[..length];
-    if head == OLD_WORKBOOK {
-        let why = "legacy (.xls) and password-protected Excel workbooks are not supported".into();
-        return Err(ListFileError::Workbook { file: name.into(), why });
-    }
-    let mut whole = Cursor::new(head).chain(source);
-    match decode::utf16(head) {
-        Some(decoder) => then(&mut FromUtf16::new(decoder, whole), Encoding::Utf16),
-        None => then(&mut whole, Encoding::Utf8),
-    }
-}
-
-/// The same, once it is UTF-8 or something like it.
-fn read_text(
-    name: &str,
-    outer: &Declared,
-    source: &mut dyn Read,
-    encoding: Encoding,
-    options: &Options,
-    budget: &mut Budget<'_>,
-    tally: &mut Tally<'_>,
-) -> Result<(), ListFileError> {
-    let mut input = Input::new(name, source, options, budget);
-    input.begin()?;
-    if archive::is_zip(input.window()) {
-        return Err(ListFileError::NestedArchive { file: name.into() });
-    }
+    let Part { name, outer, encoding, .. } = *part;
     let declared = options.declared(name).within(outer).ok_or_else(|| ListFileError::Conflict { file: name.into() })?;
     if let Some(mapping) = options.mapping()? {
         tally.begin(name, declared, Format::Mapped, mapping.kind())?;
         tally.encoding(encoding);
-        mapped::read(&mut input, options, mapping, tally)?;
+        mapped::read(input, options, mapping, tally)?;
         return tally.end();
     }
-    let format = match options.format {
-        Some(format) => format,
-        None => detect::format_of(name, input.window(), input.is_at_end(), input.limit(), options)?,
-    };
+    let format = detect::format(input, options)?;
     let kind = if format == Format::Change { ListKind::Changes } else { ListKind::Full };
     tally.begin(name, declared, format, kind)?;
     tally.encoding(encoding);
     match format {
-        Format::FtcFlat | Format::Digits => text::read(&mut input, options, tally)?,
-        Format::Csv | Format::Vcard => csv::read(format, &mut input, options, tally)?,
-        Format::Xml => xml::read(&mut input, options, tally)?,
-        Format::Change => change::read(&mut input, options, tally)?,
+        Format::FtcFlat | Format::Digits => text::read(input, options, tally)?,
+        Format::Csv | Format::Vcard => csv::read(format, input, options, tally)?,
+        Format::Xml => xml::read(input, options, tally)?,
+        Format::Change => change::read(input, options, tally)?,
         Format::Mapped => return Err(ListFileError::MappingAndFormat(format)),
     }
     tally.end()
-}
-
-/// The length of the input and its first bytes; leaves it at its beginning.
-fn measure(input: &mut dyn ReadSeek) -> io::Result<(u64, [u8; 4])> {
-    let length = input.seek(SeekFrom::End(0))?;
-    input.seek(SeekFrom::Start(0))?;
-    let mut magic = [0; 4];
-    if length >= 4 {
-        input.read_exact(&mut magic)?;
-        input.seek(SeekFrom::Start(0))?;
-    }
-    Ok((length, magic))
 }

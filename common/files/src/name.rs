@@ -12,6 +12,13 @@ pub(super) fn printable_name(name: &str) -> String {
     printable(name, MAX_NAME_CHARS)
 }
 
+/// The first few names of a list, for a message.
+pub(super) fn some_of(names: &[String]) -> String {
+    const SHOWN: usize = 10;
+    let shown = names[..names.len().min(SHOWN)].join(", ");
+    if names.len() > SHOWN { format!("{shown} and {} more", names.len() - SHOWN) } else { shown }
+}
+
 // === impl Options ===
 
 impl Options {

@@ -26,10 +26,12 @@ pub struct Options {
     /// with commas between them; or by its number, where there is no header. All rows of the table are taken then, whatever
     /// other columns say.
     pub csv_column: Option<String>,
-    /// Take the numbers of all rows, also of those that a column says may be called.
-    pub all_rows: bool,
+    /// What the numbers are read for.
+    pub purpose: Purpose,
     /// The most bytes to read, unpacked, all files of an archive together.
     pub max_bytes: u64,
+    /// The most bytes of a workbook that are kept in memory: all but its sheets.
+    pub max_workbook_bytes: u64,
     /// The longest line, or tag, in bytes.
     pub max_line_bytes: usize,
     /// How many times its own size an archive may unpack to. Lists of numbers pack about ten to one.
@@ -47,6 +49,32 @@ pub struct Options {
     pub allow_empty: bool,
 }
 
+/// What a file is read for. A wrong guess that is harmless for a list can permit a call elsewhere.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Purpose {
+    /// A list or opt-outs. Flag columns select the rows.
+    #[default]
+    List,
+    /// Numbers to take off a list. Rows are selected as for a list, but no column is chosen by content alone.
+    ListRemoval,
+    /// Opt-outs to remove. No column is chosen by content alone, and a row that is flagged as do-not-call is invalid.
+    OptOutRemoval,
+    /// Exemptions. [`super::table`] sets it.
+    Exemptions,
+    /// Leads to scrub. [`super::leads`] sets it.
+    Leads,
+}
+
+// === impl Purpose ===
+
+impl Purpose {
+    /// Whether the file's numbers can become callable.
+    pub(super) fn is_removal(self) -> bool {
+        matches!(self, Self::ListRemoval | Self::OptOutRemoval | Self::Exemptions)
+    }
+}
+
 // === impl Options ===
 
 impl Default for Options {
@@ -59,8 +87,9 @@ impl Default for Options {
             default_country: 1,
             national_digits: None,
             csv_column: None,
-            all_rows: false,
+            purpose: Purpose::List,
             max_bytes: 16 << 30,
+            max_workbook_bytes: 256 << 20,
             max_line_bytes: 16 << 10,
             max_ratio: 200,
             max_files: 1_000,

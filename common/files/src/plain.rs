@@ -1,66 +1,64 @@
-//! One table as it stands, for files whose columns mean what they are called: the first line names them, every other one is
-//! a row. Where a list is to lose no number, nothing may be guessed here, and so nothing is passed over but blank lines.
+//! One table whose columns mean what they are called, for files that permit calls. Only titles and blank lines are skipped.
 
-use std::cell::Cell;
 use std::io::{Read, Seek};
 
 use super::decode::text_of;
-use super::input::{Budget, Input, ReadSeek, Tracked};
+use super::header::{self, DELIMITERS};
+use super::input::Input;
+use super::name::printable_name;
 use super::records::Records;
 use super::split::{Splitter, without_end};
-use super::{LineError, ListFileError, Options, archive, decoded, measure, name, workbook};
-
-const DELIMITERS: &[u8] = b",;\t|";
+use super::walk::{skipped_note, walk};
+use super::{LineError, ListFileError, Options, Purpose, detect};
 
 /// The cells of a line, or why it cannot be split.
 pub type Cells = Result<Vec<String>, LineError>;
 
 /// Reads a table, or the one table of a workbook or an archive, and hands each line to `each` with its number. The first
 /// one names the columns. A workbook that hides rows is refused: they may be those that somebody meant to leave out.
+/// Returns notes about what was skipped.
 pub fn table<R: Read + Seek>(
     name: &str,
     mut input: R,
     options: &Options,
     each: &mut dyn FnMut(u64, Cells),
-) -> Result<(), ListFileError> {
-    table_any(&name::printable_name(name), &mut input, options, each)
+) -> Result<Vec<String>, ListFileError> {
+    let options = &Options { purpose: Purpose::Exemptions, ..options.clone() };
+    let (mut notes, mut is_second) = (Vec::new(), false);
+    let skipped = walk(name, &mut input, options, &mut |_| {}, &mut |_, input| {
+        if std::mem::replace(&mut is_second, true) {
+            return Err(ListFileError::SeveralTables { file: printable_name(name) });
+        }
+        detect::reject_messages(input)?;
+        let (delimiter, first) = match header::by_name(input.window(), options) {
+            Some(header) => (header.delimiter, header.line),
+            None => {
+                let mut line = input.window().iter().take_while(|byte| **byte != b'\n');
+                (line.find(|byte| DELIMITERS.contains(byte)).copied().unwrap_or(b','), 1)
+            }
+        };
+        for line in 1..first {
+            input.line(line)?;
+        }
+        notes.extend((first > 1).then(|| format!("header on line {first}")));
+        lines(input, delimiter, first, each)
+    })?;
+    notes.extend(skipped_note(&skipped));
+    Ok(notes)
 }
 
-fn table_any(
-    name: &str,
-    input: &mut dyn ReadSeek,
-    options: &Options,
+fn lines(
+    input: &mut Input<'_, '_>,
+    delimiter: u8,
+    first: u64,
     each: &mut dyn FnMut(u64, Cells),
 ) -> Result<(), ListFileError> {
-    let (length, magic) = measure(input).map_err(|source| ListFileError::read(name, source))?;
-    let is_zip = archive::is_zip(&magic);
-    let position = Cell::new(0);
-    let mut ignore = |_| {};
-    let mut budget = Budget::new(options, is_zip.then_some(length), &position, &mut ignore);
-    let mut is_second = false;
-    let mut visit = |file: &str, source: &mut dyn Read| {
-        if std::mem::replace(&mut is_second, true) {
-            return Err(ListFileError::SeveralTables { file: name.into() });
-        }
-        decoded(file, source, &mut |source, _| lines(&mut Input::new(file, source, options, &mut budget), each))
-    };
-    let mut source = Tracked::new(input, &position);
-    if !is_zip {
-        return visit(name, &mut source);
-    }
-    archive::each(name, length, &mut source, options, &mut |file, _, source| visit(file, source))?;
-    workbook::refuse_hidden_rows(name, &mut source, options.max_bytes)
-}
-
-fn lines(input: &mut Input<'_, '_>, each: &mut dyn FnMut(u64, Cells)) -> Result<(), ListFileError> {
-    input.begin()?;
-    let delimiter = input.window().iter().find(|byte| **byte == b'\n' || DELIMITERS.contains(byte));
-    let delimiter = delimiter.copied().filter(|byte| *byte != b'\n').unwrap_or(b',');
     let (mut records, mut aside) = (Records::new(delimiter), Splitter::new(delimiter, true));
-    let (mut line, mut columns) = (1, 0);
+    let (mut line, mut columns) = (first, 0);
     loop {
-        let mut is_row = |text: &[u8]| aside.split(without_end(text)).is_ok() && aside.count() == columns;
-        let Some(record) = records.next(input, line, &mut is_row)? else { return Ok(()) };
+        let mut as_row =
+            |text: &[u8]| (aside.split(without_end(text)).is_ok() && aside.count() == columns).then_some(true);
+        let Some(record) = records.next(input, line, &mut as_row)? else { return Ok(()) };
         let cells: Vec<String> = records.splitter.fields().map(|cell| text_of(cell).trim().to_owned()).collect();
         match record.bad {
             Some(why) => each(line, Err(why)),

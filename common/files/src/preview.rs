@@ -3,22 +3,20 @@
 //! Whatever the size of the file, this reads its beginning only. So it promises less than a reading: later lines may
 //! be bad, later files of an archive too, and what tags declare may be declared further on.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::fmt;
-use std::io::{self, Read, Seek};
+use std::io::{Read, Seek};
 
-use super::input::{Budget, ReadSeek, Tracked, buffer_bytes};
+use super::input::ReadSeek;
 use super::tally::{Sink, Tally};
-use super::{
-    BadLine, Declared, Entry, Format, ListFileError, ListKind, Options, SinkError, archive, measure, name, read_file,
-};
+use super::{BadLine, Declared, Entry, Format, ListFileError, ListKind, Options, SinkError, read_part, walk};
 
 /// No caller gets more entries than this of one file.
 const MAX_ROWS: usize = 1_000;
 /// Files of an archive that are looked into.
 const MAX_FILES: usize = 5;
-/// How far a file is read, unless its lines may be longer.
-const MAX_BYTES: u64 = 1 << 20;
+/// How far a file is read, give or take a buffer.
+const MAX_BYTES: u64 = 768 << 10;
 /// Bad lines that are named.
 const MAX_BAD_LINES: usize = 100;
 
@@ -59,12 +57,6 @@ pub struct FilePreview {
 #[derive(Debug)]
 struct Enough;
 
-/// The beginning of a source, and then [`Enough`].
-struct Beginning<'a> {
-    source: &'a mut dyn Read,
-    left: u64,
-}
-
 /// Reads the beginning of a list file, or of the first files of an archive, as [`super::read`] would read it, and
 /// gives up to `rows` (1,000 at most) entries of each. Bad lines are reported rather than counted against a limit.
 pub fn preview<R: Read + Seek>(
@@ -73,7 +65,7 @@ pub fn preview<R: Read + Seek>(
     options: &Options,
     rows: usize,
 ) -> Result<Preview, ListFileError> {
-    preview_any(&name::printable_name(name), &mut input, options, rows.min(MAX_ROWS))
+    preview_any(name, &mut input, options, rows.min(MAX_ROWS))
 }
 
 fn preview_any(name: &str, input: &mut dyn ReadSeek, options: &Options, rows: usize) -> Result<Preview, ListFileError> {
@@ -94,20 +86,14 @@ fn preview_any(name: &str, input: &mut dyn ReadSeek, options: &Options, rows: us
     };
     let mut sink = Sink(&mut sink);
     let mut tally = Tally::new(options, &mut sink);
-    let (length, magic) = measure(input).map_err(|source| ListFileError::read(name, source))?;
-    let position = Cell::new(0);
-    let mut source = Tracked::new(input, &position);
     let mut preview = Preview { files: Vec::new(), total_files: 0, skipped: Vec::new(), bad_lines: Vec::new() };
-    let mut ignore = |_| {};
-    let is_zip = archive::is_zip(&magic);
-    let mut budget = Budget::new(options, is_zip.then_some(length), &position, &mut ignore);
-    let mut visit = |file: &str, outer: &Declared, source: &mut dyn Read| {
+    let skipped = walk(name, input, options, &mut |_| {}, &mut |part, input| {
         preview.total_files += 1;
         if preview.total_files > MAX_FILES {
             return Ok(());
         }
-        let mut source = Beginning::new(source, options);
-        let is_whole = match read_file(file, outer, &mut source, options, &mut budget, &mut tally) {
+        input.stop_at(MAX_BYTES);
+        let is_whole = match read_part(part, input, options, &mut tally) {
             Ok(()) => true,
             Err(error) if is_enough(&error) => false,
             Err(error) => return Err(error),
@@ -127,13 +113,8 @@ fn preview_any(name: &str, input: &mut dyn ReadSeek, options: &Options, rows: us
             is_whole,
         });
         Ok(())
-    };
-    if is_zip {
-        let skipped = archive::each(name, length, &mut source, options, &mut visit)?;
-        preview.skipped = skipped;
-    } else {
-        visit(name, &Declared::default(), &mut source)?;
-    }
+    })?;
+    preview.skipped = skipped;
     if preview.files.len() == preview.total_files && preview.files.iter().all(|file| file.is_whole) {
         tally.refuse_deletions_alone(options)?;
     }
@@ -144,29 +125,8 @@ fn preview_any(name: &str, input: &mut dyn ReadSeek, options: &Options, rows: us
 fn is_enough(error: &ListFileError) -> bool {
     match error {
         ListFileError::Sink(source) => source.is::<Enough>(),
-        ListFileError::Read { source, .. } => source.get_ref().is_some_and(|source| source.is::<Enough>()),
+        ListFileError::TooLarge { max, .. } => *max == MAX_BYTES,
         _ => false,
-    }
-}
-
-// === impl Beginning ===
-
-impl<'a> Beginning<'a> {
-    fn new(source: &'a mut dyn Read, options: &Options) -> Self {
-        // Two buffers: a reader looks at its lines when the first is full.
-        Self { source, left: MAX_BYTES.max(2 * buffer_bytes(options) as u64) }
-    }
-}
-
-impl Read for Beginning<'_> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if self.left == 0 {
-            return Err(io::Error::other(Enough));
-        }
-        let most = usize::try_from(self.left).unwrap_or(usize::MAX).min(buffer.len());
-        let count = self.source.read(&mut buffer[..most])?;
-        self.left -= count as u64;
-        Ok(count)
     }
 }
 

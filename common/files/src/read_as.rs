@@ -21,6 +21,15 @@ pub struct ReadAs {
     pub blank: u64,
     /// Rows that were left out, for they say themselves that their number may be called.
     pub callable: u64,
+    /// Whether a list of plain lines has no final line ending, as after an interrupted download.
+    #[serde(default)]
+    pub ends_mid_line: bool,
+    /// Other decisions, such as columns that were chosen by content or not read.
+    #[serde(default)]
+    pub notes: Vec<String>,
+    /// Each column's name and meaning. The meaning is empty if the reader does not use the column.
+    #[serde(default)]
+    pub meanings: Vec<(String, String)>,
 }
 
 impl fmt::Display for ReadAs {
@@ -49,6 +58,7 @@ impl fmt::Display for ReadAs {
         if self.callable > 0 {
             parts.push(format!("rows skipped because they are marked as callable: {}", self.callable));
         }
+        parts.extend(self.notes.iter().cloned());
         f.write_str(&parts.join("; "))
     }
 }

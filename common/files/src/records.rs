@@ -19,6 +19,8 @@ pub(super) struct Records {
     pub splitter: Splitter,
     delimiter: u8,
     text: Vec<u8>,
+    /// The row's bytes in the file, if they differ from `text`; otherwise empty.
+    original: Vec<u8>,
     /// Lines behind a stray quote: each is a row.
     behind: VecDeque<OneLine>,
 }
@@ -36,7 +38,7 @@ pub(super) struct Record {
 
 struct OneLine {
     offset: u64,
-    ended: bool,
+    end: &'static str,
     text: Vec<u8>,
 }
 
@@ -55,7 +57,13 @@ enum Quotes {
 
 impl Records {
     pub fn new(delimiter: u8) -> Self {
-        Self { splitter: Splitter::new(delimiter, true), delimiter, text: Vec::new(), behind: VecDeque::new() }
+        Self {
+            splitter: Splitter::new(delimiter, true),
+            delimiter,
+            text: Vec::new(),
+            original: Vec::new(),
+            behind: VecDeque::new(),
+        }
     }
 
     /// Keeps a line that is a row in itself.
@@ -64,27 +72,35 @@ impl Records {
         self.text.extend_from_slice(line);
     }
 
+    /// The latest row with its original line breaks.
+    pub fn original(&self) -> &[u8] {
+        if self.original.is_empty() { &self.text } else { &self.original }
+    }
+
     /// The text of the row that was read last.
     pub fn text(&self) -> &[u8] {
         &self.text
     }
 
-    /// Splits the next row; `line` is the number of its first line. `is_row` tells of a line whether it is a row.
+    /// Splits the next row; `line` is the number of its first line. `as_row` returns `None` for a line that is not a
+    /// row, and otherwise whether the row has a number.
     pub fn next(
         &mut self,
         input: &mut Input<'_, '_>,
         line: u64,
-        is_row: &mut dyn FnMut(&[u8]) -> bool,
+        as_row: &mut dyn FnMut(&[u8]) -> Option<bool>,
     ) -> Result<Option<Record>, ListFileError> {
+        self.original.clear();
         if let Some(one) = self.behind.pop_front() {
             self.text = one.text;
-            return Ok(Some(self.split(one.offset, 1, one.ended)));
+            return Ok(Some(self.split(one.offset, 1, !one.end.is_empty())));
         }
-        let Some(first) = next_line(input, line)? else { return Ok(None) };
-        self.text = first.text;
+        let Some(first) = input.line(line)? else { return Ok(None) };
+        let (offset, mut end) = (first.offset, first.end);
+        self.keep(without_end(first.bytes));
         let mut quotes = Quotes::Closed.behind(&self.text, self.delimiter);
         if quotes != Quotes::Open {
-            return Ok(Some(self.split(first.offset, 1, first.ended)));
+            return Ok(Some(self.split(offset, 1, !end.is_empty())));
         }
         let mut bytes = self.text.len();
         while quotes == Quotes::Open && self.behind.len() < MAX_LINES && bytes < MAX_BYTES {
@@ -94,18 +110,29 @@ impl Records {
             self.behind.push_back(next);
         }
         let mut filled = self.behind.iter().filter(|line| !line.text.trim_ascii().is_empty());
-        if quotes != Quotes::Closed || filled.all(|line| is_row(&line.text)) {
+        let are_rows = filled.try_fold(false, |any, line| Some(any | as_row(&line.text)?)) == Some(true);
+        if quotes != Quotes::Closed || (are_rows && self.may_swallow_number()) {
             self.splitter.clear();
-            let (offset, lines, ended) = (first.offset, 1, first.ended);
-            return Ok(Some(Record { offset, lines, ended, bad: Some(LineError::OpenQuote) }));
+            return Ok(Some(Record { offset, lines: 1, ended: !end.is_empty(), bad: Some(LineError::OpenQuote) }));
         }
         let lines = 1 + self.behind.len() as u64;
-        let ended = self.behind.back().is_some_and(|line| line.ended);
+        self.original.extend_from_slice(&self.text);
         for line in self.behind.drain(..) {
             self.text.push(b'\n');
             self.text.extend_from_slice(&line.text);
+            self.original.extend_from_slice(std::mem::replace(&mut end, line.end).as_bytes());
+            self.original.extend_from_slice(&line.text);
         }
-        Ok(Some(self.split(first.offset, lines, ended)))
+        Ok(Some(self.split(offset, lines, !end.is_empty())))
+    }
+
+    /// Whether joining the pending lines would put as many digits as a number has into a multiline cell.
+    fn may_swallow_number(&mut self) -> bool {
+        let lines: Vec<&[u8]> =
+            [&self.text].into_iter().chain(self.behind.iter().map(|line| &line.text)).map(Vec::as_slice).collect();
+        let may_hide =
+            |cell: &[u8]| cell.contains(&b'\n') && cell.iter().filter(|byte| byte.is_ascii_digit()).count() >= 7;
+        self.splitter.split(&lines.join(&b'\n')).is_err() || self.splitter.fields().any(may_hide)
     }
 
     fn split(&mut self, offset: u64, lines: u64, ended: bool) -> Record {
@@ -120,13 +147,27 @@ impl Records {
     }
 }
 
+/// The rows of a text, for a sample. A quoted cell may span lines.
+pub(super) fn rows_of(text: &[u8], delimiter: u8) -> impl Iterator<Item = &[u8]> {
+    let mut rest = text;
+    std::iter::from_fn(move || {
+        let (mut quotes, mut length) = (Quotes::Closed, 0);
+        for line in rest.split_inclusive(|&byte| byte == b'\n') {
+            quotes = quotes.behind(without_end(line), delimiter);
+            length += line.len();
+            if quotes != Quotes::Open {
+                break;
+            }
+        }
+        let row;
+        (row, rest) = rest.split_at(length);
+        (length > 0).then(|| without_end(row))
+    })
+}
+
 fn next_line(input: &mut Input<'_, '_>, line: u64) -> Result<Option<OneLine>, ListFileError> {
     let line = input.line(line)?;
-    Ok(line.map(|line| OneLine {
-        offset: line.offset,
-        ended: line.bytes.ends_with(b"\n"),
-        text: without_end(line.bytes).to_vec(),
-    }))
+    Ok(line.map(|line| OneLine { offset: line.offset, end: line.end, text: without_end(line.bytes).to_vec() }))
 }
 
 // === impl Quotes ===

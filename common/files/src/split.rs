@@ -3,6 +3,8 @@
 //! Line by line, not with a reader that lets a quoted field run on over line ends: one stray quote would swallow the
 //! numbers of many lines without a word. Here such a line is a bad line, and memory stays at one line.
 
+use std::ops::Range;
+
 use csv_core::{ReadRecordResult, Reader, ReaderBuilder};
 use memchr::memchr;
 
@@ -31,6 +33,23 @@ pub(super) fn is_blank(line: &[u8]) -> bool {
 pub(super) fn without_end(line: &[u8]) -> &[u8] {
     let line = line.strip_suffix(b"\n").unwrap_or(line);
     line.strip_suffix(b"\r").unwrap_or(line)
+}
+
+/// The byte range of each cell of a row, including its quotes. The row has no final line ending.
+pub fn cell_spans(text: &[u8], delimiter: u8) -> impl Iterator<Item = Range<usize>> + '_ {
+    let mut next = Some(0);
+    std::iter::from_fn(move || {
+        let start = next?;
+        // The reader ignores a byte order mark at the start of any row.
+        let mut at = if start == 0 && text.starts_with(b"\xef\xbb\xbf") { 3 } else { start };
+        // An escaped quote closes the quoted text and opens it again.
+        while text.get(at) == Some(&b'"') {
+            at = memchr(b'"', &text[at + 1..]).map_or(text.len(), |length| at + length + 2);
+        }
+        let end = memchr(delimiter, &text[at..]).map(|length| at + length);
+        next = end.map(|end| end + 1);
+        Some(start..end.unwrap_or(text.len()))
+    })
 }
 
 // === impl Splitter ===
@@ -131,6 +150,19 @@ mod tests {
     fn a_quote_that_stays_open_is_an_error() {
         assert_eq!(fields(r#"2015550100,"Doe"#, true), Err(LineError::OpenQuote));
         assert_eq!(fields("2015550100\r2015550101", true), Err(LineError::CarriageReturn));
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn cell_spans_split_as_the_reader_does(line in "\u{feff}?[a,;\" ]{1,16}") {
+            if let Ok(expected) = fields(&line, true) {
+                let cell = |span: Range<usize>| match &line[span] {
+                    "" | "\u{feff}" => String::new(),
+                    cell => fields(cell, true).unwrap().join("|"),
+                };
+                proptest::prop_assert_eq!(cell_spans(line.as_bytes(), b',').map(cell).collect::<Vec<_>>(), expected);
+            }
+        }
     }
 
     #[test]

@@ -3,15 +3,16 @@
 
 use memchr::memchr;
 
-use super::columns::{bars, calling_code};
+use super::columns::calling_code;
 use super::decode::text_of;
 use super::field::Country;
 use super::header::{self, Header};
 use super::input::Input;
 use super::records::{Record, Records};
 use super::rejects::Cells;
+use super::sample::is_phone;
 use super::split::{self, Splitter};
-use super::{Encoding, Format, LineError, ListFileError, Options, ReadAs, cell, text};
+use super::{Encoding, Format, LeadPhone, LineError, ListFileError, Options, Purpose, ReadAs, cell, text};
 use dnc_core::number::PhoneNumber;
 use dnc_core::typed;
 
@@ -20,19 +21,23 @@ const TOTALS: [&str; 7] = ["total", "grand total", "subtotal", "count", "sum", "
 
 pub(super) struct Table {
     form: Form,
+    purpose: Purpose,
     home: Country,
     records: Records,
     /// For looks at lines aside from the row being read.
     aside: Splitter,
     /// The numbers of the row that was read last.
     numbers: Vec<PhoneNumber>,
+    /// Its phone cells, before flags select any.
+    phones: Vec<LeadPhone>,
+    scratch: Vec<PhoneNumber>,
     /// How long the number's cell of the row before was.
     previous_length: usize,
     read_as: ReadAs,
 }
 
 enum Form {
-    Columns(Header),
+    Columns(Box<Header>),
     /// A line is a cell.
     Lines,
     /// Properties, of which those named `TEL` are numbers.
@@ -53,6 +58,11 @@ enum Held {
     Nothing,
     /// The row itself says that its number may be called.
     Callable,
+    /// A flag says so too, but this other column contradicts it.
+    Contradiction {
+        flag: usize,
+        other: usize,
+    },
 }
 
 // === impl Table ===
@@ -72,21 +82,31 @@ impl Table {
             Format::Csv => {
                 let file = input.name();
                 let none = || ListFileError::Column { file: file.into(), found: Vec::new() };
-                let header = header::find(input.window(), options).ok_or_else(none)?;
+                let mut header = header::find(input.window(), options).ok_or_else(none)?;
+                if options.purpose == Purpose::Leads {
+                    header.numbers.sort_unstable();
+                    header.numbers.dedup();
+                }
                 header.check(file)?;
                 for _ in 0..header.line {
                     let Some(next) = input.line(*line)? else { break };
                     title = split::without_end(next.bytes).to_vec();
                     *line += 1;
                 }
+                if header.is_unnamed {
+                    title.clear();
+                }
                 read_as.of_header(&header);
-                Form::Columns(header)
+                Form::Columns(Box::new(header))
             }
             _ => Form::Lines,
         };
         let delimiter = if let Form::Columns(header) = &form { header.delimiter } else { b',' };
         let table = Self {
             form,
+            purpose: options.purpose,
+            phones: Vec::new(),
+            scratch: Vec::new(),
             home,
             records: Records::new(delimiter),
             aside: Splitter::new(delimiter, true),
@@ -100,66 +120,135 @@ impl Table {
     /// The next row; `line` is the number of its first line.
     pub fn next(&mut self, input: &mut Input<'_, '_>, line: u64) -> Result<Option<Row>, ListFileError> {
         self.numbers.clear();
+        self.phones.clear();
         let Form::Columns(header) = &self.form else { return self.next_line(input, line) };
-        let (home, aside) = (self.home, &mut self.aside);
-        let mut is_row = |line: &[u8]| {
-            let split = aside.split(line).is_ok() && aside.count() == header.names.len();
-            split && numbers_of(header, home, aside, &mut Vec::new()).1.is_none()
+        let (home, purpose, aside) = (self.home, self.purpose, &mut self.aside);
+        let mut as_row = |line: &[u8]| {
+            // A dialer reads well-formed quotes as one cell, so a scrub must too.
+            if purpose == Purpose::Leads || aside.split(line).is_err() || aside.count() != header.names.len() {
+                return None;
+            }
+            let (mut phones, mut numbers) = (Vec::new(), Vec::new());
+            phones_of(header, home, aside, &mut phones, &mut numbers);
+            select(header, purpose, aside, &phones, &mut numbers).1.is_none().then_some(!phones.is_empty())
         };
-        let Some(record) = self.records.next(input, line, &mut is_row)? else { return Ok(None) };
+        let Some(record) = self.records.next(input, line, &mut as_row)? else { return Ok(None) };
+        let unclear = |why| ListFileError::UnclearRows { file: input.name().into(), line, why };
         let bad = match record.bad {
             Some(why) => Some(why),
-            None => self.judge(record),
+            None => self.evaluate().map_err(unclear)?,
         };
+        let bad = if record.bad.is_none() && self.is_cut_off(record) { Some(LineError::CutOff) } else { bad };
         Ok(Some(Row { offset: record.offset, lines: record.lines, bad }))
     }
 
-    /// What is wrong with a row that was split.
-    fn judge(&mut self, record: Record) -> Option<LineError> {
-        let Form::Columns(header) = &self.form else { return None };
-        let cells = &self.records.splitter;
-        let (held, bad) = numbers_of(header, self.home, cells, &mut self.numbers);
+    /// Reads the numbers of a row that was split, and returns what is wrong with it. An error rejects the whole file.
+    fn evaluate(&mut self) -> Result<Option<LineError>, String> {
+        let Form::Columns(header) = &mut self.form else { return Ok(None) };
+        let (cells, home, scratch) = (&self.records.splitter, self.home, &mut self.scratch);
+        phones_of(header, home, cells, &mut self.phones, scratch);
+        let mut watched = header.watched.iter().copied().chain(header.names.len()..cells.count());
+        let is_unread = watched.any(|at| is_phone(cells.field(at).unwrap_or_default(), home, scratch));
+        let unread = is_unread.then_some(LineError::UnreadNumber);
+        if self.purpose == Purpose::Leads {
+            let is_wide =
+                (header.names.len()..cells.count()).filter_map(|at| cells.field(at)).any(|cell| !is_blank(cell));
+            return Ok(if is_wide { Some(LineError::Columns) } else { unread });
+        }
+        let (held, bad) = select(header, self.purpose, cells, &self.phones, &mut self.numbers);
         match held {
+            Held::Numbers if header.flags.flags.is_empty() => {
+                if let Some(column) = header.flags.mixed_status(cells) {
+                    return Err(format!(
+                        "the status column {:?} shows that not every row is an opt-out",
+                        header.label(column)
+                    ));
+                }
+            }
             Held::Numbers => {}
             // A line without a column is no row.
-            Held::Nothing => self.read_as.blank += u64::from(cells.count() > 0),
-            Held::Callable => self.read_as.callable += 1,
+            Held::Nothing => self.read_as.blank += u64::from(cells.count() > 0 && !is_unread),
+            Held::Callable => {
+                self.read_as.callable += 1;
+                return Ok(None);
+            }
+            Held::Contradiction { flag, other } => {
+                let (flag, other) = (header.label(flag), header.label(other));
+                return Err(format!("column {flag:?} marks the row as callable, but column {other:?} contradicts it"));
+            }
         }
-        let last = header.numbers.last().copied().unwrap_or_default();
+        // A removal that misses a number permits no call.
+        Ok(bad.or(unread.filter(|_| !self.purpose.is_removal())))
+    }
+
+    /// Whether the file may end in the middle of this row's last number.
+    fn is_cut_off(&mut self, record: Record) -> bool {
+        let Form::Columns(header) = &self.form else { return false };
+        let cells = &self.records.splitter;
+        let last = header.numbers.iter().max().copied().unwrap_or_default();
         let cell = cells.field(last).unwrap_or_default();
         self.read_as.note_bytes(cell);
         let ends_with_it = last + 1 >= cells.count() && !cell.is_empty();
         // Cut within its last digits, a longer number can look like a shorter one.
-        if !record.ended && ends_with_it && self.home.may_be_cut(cell, self.previous_length) {
+        if !record.ended && ends_with_it && self.may_be_cut(cell) {
             self.numbers.clear();
-            return Some(LineError::CutOff);
+            return true;
         }
         if !cell.is_empty() {
             self.previous_length = cell.len();
         }
-        bad
+        false
+    }
+
+    fn may_be_cut(&self, cell: &[u8]) -> bool {
+        // North American numbers have one length, so one that can be dialed is complete.
+        let is_complete = |phone: &LeadPhone| {
+            phone.number.is_ok_and(|number| number.is_nanp() && PhoneNumber::asked(number.to_u64()).is_ok())
+        };
+        self.home.may_be_cut(cell, self.previous_length)
+            && !(self.purpose == Purpose::Leads && self.phones.last().is_some_and(is_complete))
     }
 
     /// The next line, where that is a row.
     fn next_line(&mut self, input: &mut Input<'_, '_>, line: u64) -> Result<Option<Row>, ListFileError> {
         let Some(next) = input.line(line)? else { return Ok(None) };
-        let offset = next.offset;
-        self.records.keep(next.bytes.trim_ascii());
-        let text = self.records.text();
+        let (offset, ended) = (next.offset, !next.end.is_empty());
+        self.records.keep(split::without_end(next.bytes));
+        let text = self.records.text().trim_ascii();
         let cell = if let Form::Vcards = self.form { telephone(text) } else { Some(text) };
         let cell = cell.filter(|cell| !is_blank(cell));
-        let may_be_title = self.previous_length == 0 && matches!(self.form, Form::Lines);
+        let may_be_title =
+            self.previous_length == 0 && matches!(self.form, Form::Lines) && self.purpose != Purpose::Leads;
         if let Some(line) = cell.filter(|line| may_be_title && text::is_title(line)) {
             self.read_as.blank += u64::from(!split::is_blank(line));
             return Ok(Some(Row { offset, lines: 1, bad: None }));
         }
-        self.previous_length = cell.map_or(self.previous_length, <[u8]>::len);
+        let Some(cell) = cell else { return Ok(Some(Row { offset, lines: 1, bad: None })) };
         let home = self.home;
-        let bad = cell.and_then(|cell| {
-            self.read_as.note_bytes(cell);
-            cell::numbers(cell, &|text| home.separated_number(text), &mut self.numbers).err()
-        });
+        self.read_as.note_bytes(cell);
+        let mut bad = cell::numbers(cell, &|text| home.separated_number(text), &mut self.numbers).err();
+        if self.purpose == Purpose::Leads {
+            let numbers = self.numbers.iter().copied().map(Ok).chain(bad.map(Err));
+            self.phones.extend(numbers.map(|number| LeadPhone { column: 0, number }));
+            bad = (!ended && self.may_be_cut(cell)).then_some(LineError::CutOff);
+        }
+        self.previous_length = cell.len();
         Ok(Some(Row { offset, lines: 1, bad }))
+    }
+
+    /// The header, unless each line is one cell.
+    pub fn header(&self) -> Option<&Header> {
+        if let Form::Columns(header) = &self.form { Some(header) } else { None }
+    }
+
+    /// The latest row as it is in the file.
+    pub fn original(&self) -> &[u8] {
+        self.records.original()
+    }
+
+    /// The phone cells of the latest row of a lead file.
+    pub fn phones(&self) -> &[LeadPhone] {
+        &self.phones
     }
 
     /// The numbers of the row that was read last.
@@ -171,7 +260,7 @@ impl Table {
     /// columns than the header, stands as a whole where its number should.
     pub fn cells(&self) -> Cells<'_> {
         let text = text_of(self.records.text());
-        let Form::Columns(header) = &self.form else { return vec![("", text.into_owned())] };
+        let Form::Columns(header) = &self.form else { return vec![("", text.trim_ascii().to_owned())] };
         let splitter = &self.records.splitter;
         let is_row = (1..=header.names.len()).contains(&splitter.count());
         let cell = |at: usize| match is_row {
@@ -190,47 +279,74 @@ impl Table {
 
 // === Rows ===
 
-/// Adds the numbers of a row to `found`. Some may be good where another is bad.
-fn numbers_of(
+/// Adds an entry to `phones` for each number of a row, and for each phone cell that is neither blank nor valid.
+fn phones_of(
     header: &Header,
     home: Country,
     cells: &Splitter,
+    phones: &mut Vec<LeadPhone>,
+    scratch: &mut Vec<PhoneNumber>,
+) {
+    let cell = |at: usize| cells.field(at).unwrap_or_default();
+    let country = country_of(header, home, cells);
+    for &column in header.numbers.iter().filter(|&&at| !is_blank(cell(at))) {
+        let text = cell(column);
+        scratch.clear();
+        let read = country.and_then(|country| match header.area_code {
+            Some(area) if header.numbers.len() == 1 && is_local(text) => {
+                country.home.joined_number(cell(area), text).map(|number| scratch.push(number))
+            }
+            // A line break in a workbook's cell.
+            _ if text.contains(&b'\r') => {
+                cell::numbers(text_of(text).replace('\r', ";").as_bytes(), &|text| country.number(text), scratch)
+            }
+            _ => cell::numbers(text, &|text| country.number(text), scratch),
+        });
+        let numbers = scratch.iter().copied().map(Ok).chain(read.err().map(Err));
+        phones.extend(numbers.map(|number| LeadPhone { column, number }));
+    }
+}
+
+/// Adds the numbers of a row that its flags select to `found`. Some may be valid although the row is not.
+fn select(
+    header: &Header,
+    purpose: Purpose,
+    cells: &Splitter,
+    phones: &[LeadPhone],
     found: &mut Vec<PhoneNumber>,
 ) -> (Held, Option<LineError>) {
-    let cell = |at: usize| cells.field(at).unwrap_or_default();
-    if (0..cells.count()).all(|at| is_blank(cell(at))) {
-        return (Held::Nothing, None);
-    }
-    let mut bad = None;
-    match country_of(header, home, cells) {
-        Ok(country) => {
-            for &at in header.numbers.iter().filter(|&&at| !is_blank(cell(at))) {
-                let read = match header.area_code {
-                    Some(area) if header.numbers.len() == 1 && is_local(cell(at)) => {
-                        country.home.joined_number(cell(area), cell(at)).map(|number| found.push(number))
-                    }
-                    _ => cell::numbers(cell(at), &|text| country.number(text), found),
-                };
-                bad = bad.or(read.err());
-            }
+    if phones.iter().all(|phone| phone.number.is_err()) {
+        // A header repeats where files were joined, or where its cells are merged over two rows.
+        let is_name = |phone: &LeadPhone| cells.field(phone.column) == Some(header.names[phone.column].as_bytes());
+        if cells.fields().all(is_blank) || is_total(cells) || (!phones.is_empty() && phones.iter().all(is_name)) {
+            return (Held::Nothing, None);
         }
-        Err(why) => bad = Some(why),
+        if phones.is_empty() {
+            // In a row of more or fewer columns, the number may be in another column.
+            return (Held::Nothing, (cells.count() != header.names.len()).then_some(LineError::Columns));
+        }
     }
-    if found.is_empty() && is_total(cells) {
-        return (Held::Nothing, None);
+    let (flags, mut bad) = (&header.flags, None);
+    for phone in phones {
+        let number = match (purpose, flags.bars(phone.column, cells)) {
+            _ if flags.flags.is_empty() => phone.number,
+            (Purpose::OptOutRemoval, Some(true)) => Err(LineError::MarkedDoNotCall),
+            (Purpose::OptOutRemoval, _) | (_, Some(true)) => phone.number,
+            (_, None) => Err(LineError::Flag),
+            (_, Some(false)) => continue,
+        };
+        match number {
+            Ok(number) => found.push(number),
+            Err(why) => bad = bad.or(Some(why)),
+        }
     }
-    if found.is_empty() && bad.is_none() {
-        // In a row of more or fewer columns, the number may stand in another.
-        let is_even = cells.count() == header.names.len();
-        return (Held::Nothing, (!is_even).then_some(LineError::Columns));
-    }
-    let flags = header.flags.iter().map(|flag| bars(&text_of(cell(flag.column)), flag.callable));
-    let flags: Vec<Option<bool>> = flags.collect();
-    if flags.is_empty() || flags.contains(&Some(true)) {
+    if bad.is_some() || !found.is_empty() {
         return (Held::Numbers, bad);
     }
-    found.clear();
-    if flags.contains(&None) { (Held::Numbers, Some(LineError::Flag)) } else { (Held::Callable, None) }
+    match flags.flags.first().zip(flags.contradiction(cells)) {
+        Some((flag, other)) => (Held::Contradiction { flag: flag.column, other }, None),
+        None => (Held::Callable, None),
+    }
 }
 
 /// The country that the numbers of a row belong to.
@@ -304,7 +420,12 @@ impl ReadAs {
     fn of_header(&mut self, header: &Header) {
         self.delimiter = (header.names.len() > 1).then_some(char::from(header.delimiter));
         self.columns = header.columns();
-        self.header_line = header.line;
+        self.header_line = if header.is_unnamed { 0 } else { header.line };
+        self.notes.clone_from(&header.notes);
+        if header.is_unnamed && header.line > 0 {
+            self.notes.push(format!("no header; the first row is on line {}", header.line + 1));
+        }
+        self.meanings = header.meanings().into_iter().map(|(name, meaning)| (name, meaning.into())).collect();
     }
 
     fn note_bytes(&mut self, cell: &[u8]) {

@@ -193,6 +193,9 @@ impl<'a> Tally<'a> {
 
     /// Files of the archive were left out for their names.
     pub fn skip(&mut self, names: Vec<String>) {
+        if let Some(file) = self.files.first_mut() {
+            file.read_as.notes.extend(super::walk::skipped_note(&names));
+        }
         self.skipped.extend(names);
     }
 

@@ -24,7 +24,7 @@ pub(super) fn read(input: &mut Input<'_, '_>, options: &Options, tally: &mut Tal
     let mut previous_length = 0;
     let mut numbers = Vec::new();
     let is_flat = tally.current().is_some_and(|(file, _)| file.format == Format::FtcFlat);
-    let mut titles = 0;
+    let (mut titles, mut ends_mid_line) = (0, false);
     while let Some(lines) = input.lines(tally.line())? {
         let mut at = 0;
         while let Some(rest) = lines.bytes.get(at..).filter(|rest| !rest.is_empty()) {
@@ -65,13 +65,14 @@ pub(super) fn read(input: &mut Input<'_, '_>, options: &Options, tally: &mut Tal
                 }
                 tally.give_back(|| vec![("", text_of(line).into_owned())]);
                 previous_length = line.len();
+                ends_mid_line = !ended;
             }
             tally.next_lines(1);
             at += length;
         }
     }
-    if titles > 0 {
-        tally.read_as(&ReadAs { blank: titles, ..ReadAs::default() });
+    if titles > 0 || ends_mid_line {
+        tally.read_as(&ReadAs { blank: titles, ends_mid_line, ..ReadAs::default() });
     }
     Ok(())
 }

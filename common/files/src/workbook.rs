@@ -4,17 +4,17 @@
 //! that part has a limit. Other spreadsheets could only be read with all of their cells in memory, blank ones too, so they
 //! are refused.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::io::{self, BufRead, BufReader, Read, Seek};
 
-use calamine::{Cell, DataRef, Reader, Sheet, SheetType, SheetVisible, Xlsb, Xlsx};
+use calamine::{Cell, DataRef, Dimensions, Reader, Sheet, SheetType, SheetVisible, Xlsb, Xlsx};
 use memchr::{memmem, memrchr};
 use zip::ZipArchive;
 
-use super::archive::Visit;
-use super::input::Tracked;
+use super::archive::{Archive, reject_mixed_audience};
 use super::name::printable_name;
-use super::{Declared, ListFileError};
+use super::{ListFileError, Options, Purpose};
 
 /// The part that makes an archive a workbook, and the one that makes it a binary one.
 const MAIN_PART: &str = "xl/workbook.xml";
@@ -23,10 +23,31 @@ const BINARY_PART: &str = "xl/workbook.bin";
 const SHEETS: &str = "xl/worksheets/";
 /// More than a cell has in front of a tag.
 const MAX_TAG_BYTES: u64 = 1 << 20;
-/// Most bytes of all parts that are held in memory, unpacked.
-const MAX_HELD_BYTES: u64 = 256 << 20;
+/// The most merged ranges in a workbook.
+const MAX_MERGED: usize = 2_000_000;
 /// As many columns as a table may have.
 const MAX_COLUMNS: u32 = super::split::MAX_COLUMNS as u32;
+
+/// Receives a sheet's name in reports, its own name, and its rows as CSV.
+type Visit<'a> = dyn FnMut(&str, &str, &mut dyn Read) -> Result<(), ListFileError> + 'a;
+
+/// An open workbook.
+pub(super) struct Workbook<'a> {
+    name: &'a str,
+    options: &'a Options,
+    book: Box<dyn Book + 'a>,
+    has_merged_cells: bool,
+    /// The bytes that were unpacked to open it.
+    pub unpacked_bytes: u64,
+}
+
+/// What a first pass over a workbook's parts finds.
+#[derive(Default)]
+struct Survey {
+    held_bytes: u64,
+    sheet_bytes: u64,
+    merged: usize,
+}
 
 /// Gives the next cell, if there is one.
 type Next<'a> = dyn FnMut() -> io::Result<Option<Cell<DataRef<'a>>>> + 'a;
@@ -41,6 +62,7 @@ struct Cells<'a> {
 trait Book {
     fn sheets(&self) -> &[Sheet];
     fn cells(&mut self, sheet: &str) -> io::Result<Cells<'_>>;
+    fn merged(&mut self, sheet: &str) -> io::Result<Vec<Dimensions>>;
 }
 
 macro_rules! book {
@@ -48,6 +70,10 @@ macro_rules! book {
         impl<R: Read + Seek> Book for $kind<R> {
             fn sheets(&self) -> &[Sheet] {
                 self.sheets_metadata()
+            }
+
+            fn merged(&mut self, sheet: &str) -> io::Result<Vec<Dimensions>> {
+                self.merge_cells_by_sheet_name(sheet).map_err(io::Error::other)
             }
 
             fn cells(&mut self, sheet: &str) -> io::Result<Cells<'_>> {
@@ -72,61 +98,93 @@ pub(super) fn is_open_document<R: Read + Seek>(archive: &ZipArchive<R>) -> bool 
     ["mimetype", "content.xml"].iter().all(|part| archive.index_for_name(part).is_some())
 }
 
-/// Goes through the sheets that can be seen; gives the names of those that hold no list.
-pub(super) fn each<R: Read + Seek>(
-    name: &str,
-    mut archive: ZipArchive<R>,
-    declared: &Declared,
-    visit: &mut Visit<'_>,
-) -> Result<Vec<String>, ListFileError> {
-    let refuse = |why: String| ListFileError::Workbook { file: name.into(), why };
-    check_size(&mut archive).map_err(|error| ListFileError::read(name, error))?.map_err(|why| refuse(why.into()))?;
+/// Checks a workbook against the limits and opens it.
+pub(super) fn open<'a>(
+    name: &'a str,
+    mut archive: Archive<'a>,
+    options: &'a Options,
+) -> Result<Workbook<'a>, ListFileError> {
+    let reject = |why: String| ListFileError::Workbook { file: name.into(), why };
+    let survey = survey(&mut archive, options).map_err(|error| ListFileError::read(name, error))?;
+    if survey.held_bytes > options.max_workbook_bytes {
+        return Err(reject("the workbook contains too much text".into()));
+    }
+    if survey.merged > MAX_MERGED {
+        return Err(reject("the workbook contains too many merged cells".into()));
+    }
+    if survey.sheet_bytes > options.max_bytes {
+        return Err(ListFileError::TooLarge { file: name.into(), max: options.max_bytes });
+    }
     let is_binary = archive.index_for_name(BINARY_PART).is_some();
+    // Hidden rows may be those that the user meant to leave out.
+    if options.purpose == Purpose::Exemptions
+        && (is_binary || has_hidden_rows(&mut archive).map_err(|error| ListFileError::read(name, error))?)
+    {
+        return Err(ListFileError::HiddenRows { file: name.into() });
+    }
     let source = archive.into_inner();
-    let book: Result<Box<dyn Book + '_>, String> = match is_binary {
+    let book: Result<Box<dyn Book + 'a>, String> = match is_binary {
         true => Xlsb::new(source).map(|book| Box::new(book) as _).map_err(|error| error.to_string()),
         false => Xlsx::new(source).map(|book| Box::new(book) as _).map_err(|error| error.to_string()),
     };
-    let mut book = book.map_err(|error| refuse(format!("cannot read the workbook: {error}")))?;
-    let is_table = |sheet: &Sheet| sheet.visible == SheetVisible::Visible && sheet.typ == SheetType::WorkSheet;
-    let sheets: Vec<_> = book.sheets().iter().map(|sheet| (sheet.name.clone(), is_table(sheet))).collect();
-    let mut skipped = Vec::new();
-    let mut lists = 0;
-    for (sheet, is_table) in sheets {
-        let file = printable_name(&format!("{name}/{sheet}"));
-        if !is_table {
-            skipped.push(file);
-            continue;
-        }
-        let cells = book.cells(&sheet).map_err(|error| refuse(format!("{sheet}: {error}")))?;
-        let mut lines = Lines::new(cells);
-        let broken = |error| ListFileError::read(name, error);
-        if lines.is_empty().map_err(broken)? {
-            skipped.push(file);
-            continue;
-        }
-        match visit(&file, declared, &mut lines) {
-            Ok(()) => lists += 1,
-            // A sheet of notes beside the list, unless a number may stand in it.
-            Err(ListFileError::UnknownFormat { .. }) if !lines.holds_number().map_err(broken)? => skipped.push(file),
-            Err(error) => return Err(error),
-        }
-    }
-    if lists == 0 { Err(ListFileError::Empty { file: name.into() }) } else { Ok(skipped) }
+    let book = book.map_err(|error| reject(format!("cannot read the workbook: {error}")))?;
+    let (has_merged_cells, unpacked_bytes) = (!is_binary && survey.merged > 0, survey.held_bytes + survey.sheet_bytes);
+    Ok(Workbook { name, options, book, has_merged_cells, unpacked_bytes })
 }
 
-/// Refuses a workbook with rows that nobody sees, of a filter for example, and one of which that cannot be told.
-pub(super) fn refuse_hidden_rows(name: &str, source: &mut Tracked<'_>, max_bytes: u64) -> Result<(), ListFileError> {
-    let unpack = |source| ListFileError::Unpack { file: name.into(), source };
-    let mut archive = ZipArchive::new(source).map_err(unpack)?;
-    let mut may_hide = archive.index_for_name(BINARY_PART).is_some();
-    for at in 0..archive.len() {
-        let part = archive.by_index(at).map_err(unpack)?;
-        let is_sheet = part.name().map_err(unpack)?.starts_with(SHEETS);
-        may_hide = may_hide
-            || (is_sheet && hides_rows(part.take(max_bytes)).map_err(|error| ListFileError::read(name, error))?);
+// === impl Workbook ===
+
+impl Workbook<'_> {
+    /// Visits the sheets. Returns the names of those that were skipped.
+    pub fn each(&mut self, visit: &mut Visit<'_>) -> Result<Vec<String>, ListFileError> {
+        let (name, sheets) = (self.name, self.book.sheets().to_vec());
+        let broken = |error| ListFileError::read(name, error);
+        let names: Vec<String> = sheets.iter().map(|sheet| printable_name(&sheet.name)).collect();
+        reject_mixed_audience(name, &names, self.options)?;
+        let mut skipped = Vec::new();
+        for (sheet, own_name) in sheets.iter().zip(&names) {
+            let file = printable_name(&format!("{name}/{own_name}"));
+            // A sheet that the user cannot see must not make numbers callable.
+            let is_read = sheet.typ == SheetType::WorkSheet
+                && (sheet.visible == SheetVisible::Visible
+                    || (!self.options.purpose.is_removal()
+                        && self.lines(&sheet.name)?.holds_number().map_err(broken)?));
+            if !is_read {
+                skipped.push(file);
+                continue;
+            }
+            let mut lines = self.lines(&sheet.name)?;
+            if lines.is_empty().map_err(broken)? {
+                skipped.push(file);
+                continue;
+            }
+            match visit(&file, own_name, &mut lines) {
+                // A sheet of notes next to the list, unless it may contain a number.
+                Err(error) if error.is_no_table() && !lines.holds_number().map_err(broken)? => skipped.push(file),
+                result => result?,
+            }
+        }
+        if skipped.len() == sheets.len() { Err(ListFileError::Empty { file: name.into() }) } else { Ok(skipped) }
     }
-    if may_hide { Err(ListFileError::HiddenRows { file: name.into() }) } else { Ok(()) }
+
+    fn lines(&mut self, sheet: &str) -> Result<Lines<'_>, ListFileError> {
+        let name = self.name;
+        let reject =
+            |error| ListFileError::Workbook { file: name.into(), why: format!("{}: {error}", printable_name(sheet)) };
+        let merged = if self.has_merged_cells { self.book.merged(sheet).map_err(reject)? } else { Vec::new() };
+        let line_break = if self.options.purpose == Purpose::Leads { "\r" } else { ";" };
+        Ok(Lines::new(self.book.cells(sheet).map_err(reject)?, merged, line_break))
+    }
+}
+
+fn has_hidden_rows(archive: &mut Archive<'_>) -> io::Result<bool> {
+    for at in 0..archive.len() {
+        let part = archive.by_index(at).map_err(io::Error::other)?;
+        if part.name().map_err(io::Error::other)?.starts_with(SHEETS) && hides_rows(part)? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Whether a row of a sheet is marked as hidden.
@@ -151,21 +209,25 @@ fn hides_rows(sheet: impl Read) -> io::Result<bool> {
     }
 }
 
-/// Refuses what would not fit into memory, whatever the archive's directory says of sizes.
-fn check_size<R: Read + Seek>(archive: &mut ZipArchive<R>) -> io::Result<Result<(), &'static str>> {
-    let mut left = MAX_HELD_BYTES;
+/// Measures what would be held in memory, whatever sizes the archive's directory claims. Stops at the limits.
+fn survey(archive: &mut Archive<'_>, options: &Options) -> io::Result<Survey> {
+    const TAG: &[u8] = b"mergeCell";
+    let (mut survey, mut chunk) = (Survey::default(), Vec::new());
     for at in 0..archive.len() {
-        let part = archive.by_index(at).map_err(io::Error::other)?;
-        let is_held = !part.name().map_err(io::Error::other)?.starts_with(SHEETS);
-        if is_held {
-            let length = io::copy(&mut part.take(left + 1), &mut io::sink())?;
-            match left.checked_sub(length) {
-                Some(rest) => left = rest,
-                None => return Ok(Err("the workbook contains too much text")),
+        let mut part = archive.by_index(at).map_err(io::Error::other)?;
+        let is_sheet = part.name().map_err(io::Error::other)?.starts_with(SHEETS);
+        while survey.held_bytes <= options.max_workbook_bytes && survey.sheet_bytes <= options.max_bytes {
+            // The end of the previous chunk may be the start of a tag.
+            chunk.drain(..chunk.len().saturating_sub(TAG.len() - 1));
+            let length = part.by_ref().take(64 << 10).read_to_end(&mut chunk)? as u64;
+            if length == 0 {
+                break;
             }
+            *(if is_sheet { &mut survey.sheet_bytes } else { &mut survey.held_bytes }) += length;
+            survey.merged += memmem::find_iter(&chunk, TAG).count();
         }
     }
-    Ok(Ok(()))
+    Ok(survey)
 }
 
 /// The rows of a sheet as lines of CSV, each on the line of its row.
@@ -182,13 +244,33 @@ struct Lines<'a> {
     /// Whether the sheet has no more cells: it must not be asked again.
     at_end: bool,
     holds_number: bool,
+    /// The last row of each merged range that spans rows, by its first cell.
+    merged: BTreeMap<(u32, u32), u32>,
+    /// The merged ranges that are in progress, by column: the last row and the text.
+    repeated: BTreeMap<u32, (u32, String)>,
+    /// What replaces a line break in a cell.
+    line_break: &'static str,
 }
 
 impl<'a> Lines<'a> {
-    fn new(cells: Cells<'a>) -> Self {
+    fn new(cells: Cells<'a>, merged: Vec<Dimensions>, line_break: &'static str) -> Self {
+        let merged = merged.into_iter().filter(|range| range.end.0 > range.start.0);
+        let (merged, repeated) = (merged.map(|range| (range.start, range.end.0)).collect(), BTreeMap::new());
         let width = cells.width.min(MAX_COLUMNS);
         let (next, text) = (None, String::new());
-        Self { cells, next, row: 0, width, text, taken: 0, at_end: false, holds_number: false }
+        Self {
+            cells,
+            next,
+            row: 0,
+            width,
+            text,
+            taken: 0,
+            at_end: false,
+            holds_number: false,
+            merged,
+            repeated,
+            line_break,
+        }
     }
 
     /// Whether there is no cell in it.
@@ -217,7 +299,8 @@ impl<'a> Lines<'a> {
             self.fetch()?;
         }
         let Some(first) = &self.next else { return Ok(()) };
-        let mut column = 0;
+        // The cells that are written.
+        let mut count = 0;
         if first.get_position().0 <= self.row {
             while let Some(cell) = self.next.take() {
                 let (row, at) = cell.get_position();
@@ -225,19 +308,37 @@ impl<'a> Lines<'a> {
                     self.next = Some(cell);
                     break;
                 }
-                if at < MAX_COLUMNS {
-                    self.text.extend((column..at).map(|_| ','));
-                    column = column.max(at);
+                if !matches!(cell.get_value(), DataRef::Empty) {
+                    if at >= MAX_COLUMNS || at < count {
+                        return Err(io::Error::other("a cell is out of order or beyond column 1,024"));
+                    }
+                    self.pad(count, at);
+                    self.text.extend((at > 0).then_some(','));
+                    let start = self.text.len();
                     self.write_cell(cell.get_value())?;
+                    if let Some(last) = self.merged.remove(&(row, at)) {
+                        self.repeated.insert(at, (last, self.text[start..].to_owned()));
+                    }
+                    count = at + 1;
                 }
                 self.fetch()?;
             }
         }
-        self.width = self.width.max(column + 1);
-        self.text.extend((column + 1..self.width).map(|_| ','));
+        self.width = self.width.max(count);
+        self.pad(count, self.width);
         self.text.push('\n');
         self.row += 1;
         Ok(())
+    }
+
+    /// Writes the cells that the sheet leaves out. They are empty unless a merged range covers them.
+    fn pad(&mut self, from: u32, to: u32) {
+        for at in from..to {
+            self.text.extend((at > 0).then_some(','));
+            if let Some((_, text)) = self.repeated.get(&at).filter(|(last, _)| self.row <= *last) {
+                self.text.push_str(text);
+            }
+        }
     }
 
     fn write_cell(&mut self, value: &DataRef<'_>) -> io::Result<()> {
@@ -263,7 +364,7 @@ impl<'a> Lines<'a> {
 
     /// A text as one cell on one line: a row is a line, so that lines are counted as the spreadsheet does.
     fn quote(&mut self, text: &str) -> std::fmt::Result {
-        let text = text.replace('"', "\"\"").replace(['\r', '\n'], ";");
+        let text = text.replace('"', "\"\"").replace("\r\n", "\n").replace(['\r', '\n'], self.line_break);
         write!(self.text, "\"{text}\"")
     }
 }

@@ -14,13 +14,13 @@ const ANN: &str = "3125559001";
 const BOB: &str = "3125559002";
 
 /// `dnc dev` with a current federal list for area code 312.
-struct Office {
-    dev: Dev,
-    directory: TempDir,
+pub struct Office {
+    pub dev: Dev,
+    pub directory: TempDir,
 }
 
 impl Office {
-    async fn open() -> Result<Self> {
+    pub async fn open() -> Result<Self> {
         let directory = tempfile::tempdir()?;
         let office = Self { dev: Dev::start(&dnc()?, &directory.path().join("data")).await?, directory };
         office.write("federal.txt", &lines(100..140))?;
@@ -28,7 +28,7 @@ impl Office {
         Ok(office)
     }
 
-    fn write(&self, name: &str, text: &str) -> Result<()> {
+    pub fn write(&self, name: &str, text: &str) -> Result<()> {
         Ok(std::fs::write(self.directory.path().join(name), text)?)
     }
 
@@ -40,7 +40,7 @@ impl Office {
         Ok((done.status.success(), String::from_utf8([done.stdout, done.stderr].concat())?))
     }
 
-    fn run(&self, line: &str) -> Result<String> {
+    pub fn run(&self, line: &str) -> Result<String> {
         self.expect(line, true, "")
     }
 
@@ -48,7 +48,7 @@ impl Office {
         self.expect(line, true, words)
     }
 
-    fn rejects(&self, line: &str, words: &str) -> Result<String> {
+    pub fn rejects(&self, line: &str, words: &str) -> Result<String> {
         self.expect(line, false, words)
     }
 

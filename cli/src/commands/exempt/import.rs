@@ -20,7 +20,7 @@ use crate::commands::encryption::refuse_encrypted;
 use crate::commands::suppress::IN_PART;
 use crate::commands::suppress::parts::{PATIENCE, count_all, unless_stopped};
 use crate::commands::suppress::size::PartSize;
-use crate::commands::{bar, client, explain};
+use crate::commands::{bar, client, explain, rejects};
 use crate::{output, shutdown};
 
 /// Rows that are named because they exempt nobody.
@@ -42,6 +42,12 @@ pub struct Import {
     /// Ignore a column that has no bearing on who may be called. Repeatable.
     #[arg(long, value_name = "NAME")]
     ignore_column: Vec<String>,
+    /// Calling code for numbers that have none, such as 44.
+    #[arg(long, value_name = "CODE", default_value_t = 1)]
+    default_country: u16,
+    /// Write the invalid rows to this file, with the reason in the last column.
+    #[arg(long, value_name = "FILE")]
+    rejects: Option<PathBuf>,
     /// Withdraw this source's exemptions that are missing from the file, or have an earlier date in it.
     #[arg(long)]
     replace: bool,
@@ -90,6 +96,9 @@ impl Import {
         let usual =
             GrantExemptionRequest { granted_by: self.granted_by.clone(), ground, ..GrantExemptionRequest::default() };
         refuse_encrypted(&self.file)?;
+        if let Some(path) = &self.rejects {
+            rejects::check(path, std::slice::from_ref(&self.file))?;
+        }
         let now = Zoned::now();
         // It may take so long until the last row is in.
         let begins = now.timestamp() + 1.hour();
@@ -97,7 +106,15 @@ impl Import {
         let only = self.replace.then(|| self.source.clone());
         let (file, asked) = (
             self.file.clone(),
-            ReadOptions { usual: usual.clone(), ignored: self.ignore_column.clone(), only, today, begins },
+            ReadOptions {
+                usual: usual.clone(),
+                ignored: self.ignore_column.clone(),
+                only,
+                today,
+                begins,
+                default_country: self.default_country,
+                rejects: self.rejects.clone(),
+            },
         );
         let Contents { rows, ended: over, fault, unreadable } =
             spawn_blocking(move || rows::read(&file, &asked)).await?.inspect_err(|_| {

@@ -3,6 +3,7 @@
 //! Below is one number; `import` takes the `rows` of a file, perhaps to `replace` what it said before, and `search` finds
 //! and exports.
 
+mod columns;
 mod import;
 mod replace;
 mod rows;
@@ -40,9 +41,9 @@ enum Act {
     List(List),
     /// Import exemptions from a file that contains only numbers that may be called
     ///
-    /// The file needs a phone_number column and a date column: purchase_date, inquiry_date or
-    /// consent_date. It can also use since and ground (the basis), and the other columns that
-    /// `export` writes. One unknown column or invalid line rejects the whole file.
+    /// The file needs a phone column and a date column: purchase_date, inquiry_date or
+    /// consent_date. It can also use since and basis, and the other columns that `export` writes.
+    /// Columns such as name or email are ignored. Any other column or invalid line rejects the file.
     /// Importing a row again grants nothing twice, and a later date replaces an earlier one.
     ///
     ///   phone_number,purchase_date

@@ -1,23 +1,29 @@
-//! A file of exemptions: who may be called, and nothing else. A column counts by its exact name; what is not understood
-//! refuses the file, for a row that was meant to bar a number must not exempt it.
+//! The rows of an exemption file. Anything that is not understood rejects the file, because a row that was meant to bar a
+//! number must not exempt it.
 
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::BufReader;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, anyhow};
 use dnc_core::exemption::Ground;
 use dnc_core::number::PhoneNumber;
-use dnc_files::spreadsheet::original;
-use dnc_files::{Options, table};
+use dnc_files::spreadsheet::{harmless, original};
+use dnc_files::{Dates, LineError, Options, REASON_COLUMN, is_placeholder_date, phone_number, table};
 use dnc_proto::v1::GrantExemptionRequest;
 use jiff::Timestamp;
 use jiff::civil::Date;
 use prost::Message;
 
+use super::columns::{self, Column};
+use crate::commands::rejects;
+use crate::output;
+
 /// Bad lines that are named.
 const NAMED: usize = 20;
+/// The most distinct dates that are examined to infer the order of day and month.
+const MAX_DATES: usize = 100_000;
 
 /// One exemption that a file says.
 pub struct Row {
@@ -55,48 +61,104 @@ pub struct ReadOptions {
     pub today: Date,
     /// Nothing that ends before this begins any more.
     pub begins: Timestamp,
+    /// The calling code of numbers that have none.
+    pub default_country: u16,
+    /// Where invalid rows are written.
+    pub rejects: Option<PathBuf>,
 }
 
-/// What a column holds.
-#[derive(Clone, Copy)]
-enum Column {
-    /// A field of the exemption.
-    Field(fn(&mut GrantExemptionRequest) -> &mut String),
-    /// The day of this ground.
-    Day(Ground),
-    /// Nothing that counts.
-    Ignored,
-    /// Nothing at all, as spreadsheets write beside a table.
-    Nameless,
+/// What a first pass over a file finds.
+struct Layout {
+    names: Vec<String>,
+    columns: Vec<Column>,
+    dates: Dates,
+    options: Options,
+}
+
+fn scan(path: &Path, options: &Options, each: &mut dyn FnMut(u64, dnc_files::Cells)) -> Result<Vec<String>> {
+    let file = File::open(path).with_context(|| format!("cannot read {}", path.display()))?;
+    let name = path.file_name().map_or_else(String::new, |name| name.to_string_lossy().into_owned());
+    Ok(table(&name, BufReader::new(file), options, each)?)
+}
+
+/// Reads the header, and infers how the file writes its dates.
+fn layout(path: &Path, asked: &ReadOptions) -> Result<Layout> {
+    let options = Options { default_country: asked.default_country, ..Options::default() };
+    let mut header: Option<Result<(Vec<Column>, Vec<String>)>> = None;
+    let mut dates: BTreeSet<String> = BTreeSet::new();
+    let notes = scan(path, &options, &mut |_, cells| {
+        if header.is_none() {
+            header = Some(cells.map_err(|why| anyhow!(why)).and_then(|names| Ok((columns::of(&names, asked)?, names))));
+        } else if let (Some(Ok((columns, _))), Ok(cells)) = (&header, cells) {
+            for (column, cell) in columns.iter().zip(cells) {
+                let is_date = matches!(column, Column::Day(_) | Column::Since) && !is_placeholder_date(&cell);
+                if is_date && dates.len() < MAX_DATES {
+                    dates.insert(cell);
+                }
+            }
+        }
+    })?;
+    let (columns, names) = header.context("the file is empty")??;
+    let named = names.iter().zip(&columns).filter(|(name, _)| !name.is_empty());
+    let meanings: Vec<String> =
+        named.map(|(name, column)| format!("{name} = {}", column.meaning())).chain(notes).collect();
+    output::note(format_args!("read as: {}", meanings.join("; ")));
+    Ok(Layout { names, columns, dates: Dates::of(dates.iter().map(String::as_bytes)), options })
+}
+
+/// Writes invalid rows under their header, with the reason in the last column.
+fn write_rejects(path: &Path, names: &[String], rows: &[(Vec<String>, String)]) -> Result<()> {
+    let mut table = csv::Writer::from_writer(rejects::create(path)?);
+    let kept = || (0..names.len()).filter(|&at| names[at] != REASON_COLUMN);
+    table.write_record(kept().map(|at| harmless(&names[at]).into_owned()).chain([REASON_COLUMN.to_owned()]))?;
+    for (cells, why) in rows {
+        let cells = kept().map(|at| harmless(original(cells.get(at).map_or("", String::as_str))).into_owned());
+        table.write_record(cells.chain([why.clone()]))?;
+    }
+    table.flush().with_context(|| format!("cannot write {}", path.display()))?;
+    output::note(format_args!("wrote {} rejected lines to {}", rows.len(), path.display()));
+    Ok(())
 }
 
 /// Reads a whole file, or says what is wrong with it.
 pub fn read(path: &Path, asked: &ReadOptions) -> Result<Contents> {
-    let file = File::open(path).with_context(|| format!("cannot read {}", path.display()))?;
-    let name = path.file_name().map_or_else(String::new, |name| name.to_string_lossy().into_owned());
-    let (mut header, mut rows, mut bad, mut named) = (None, Vec::new(), 0_u64, Vec::new());
-    let mut unreadable = BTreeSet::new();
-    table(&name, BufReader::new(file), &Options::default(), &mut |line, cells| {
-        let cells = cells.map_err(|why| why.to_string());
-        let done = match (&header, cells) {
-            (None, cells) => {
-                header = Some(cells.map_err(anyhow::Error::msg).and_then(|names| columns(&names, asked)));
-                Ok(())
-            }
-            (Some(Ok(columns)), Ok(cells)) => exemptions(line, columns, &cells, asked, &mut rows).inspect_err(|_| {
-                unreadable.extend(cells.iter().filter_map(|cell| PhoneNumber::parse(original(cell)).ok()))
-            }),
-            (Some(Ok(_)), Err(why)) => Err(why),
-            (Some(Err(_)), _) => Ok(()),
+    let layout = layout(path, asked)?;
+    let (mut rows, mut bad, mut named, mut rejected) = (Vec::new(), 0_u64, Vec::new(), Vec::new());
+    let (mut unreadable, mut is_header, mut undated) = (BTreeSet::new(), true, 0_u64);
+    scan(path, &layout.options, &mut |line, cells| {
+        if std::mem::take(&mut is_header) {
+            return;
+        }
+        let before = rows.len();
+        let done = match &cells {
+            Ok(cells) => exemptions(line, &layout, cells, asked, &mut rows),
+            Err(why) => Err(why.to_string()),
         };
-        if let Err(why) = done {
-            bad += 1;
-            if named.len() < NAMED {
-                named.push(format!("line {line}: {why}"));
-            }
+        let Err(why) = done else {
+            undated += u64::from(rows.len() == before);
+            return;
+        };
+        let cells = cells.unwrap_or_default();
+        unreadable.extend(
+            cells.iter().filter_map(|cell| layout.number(cell).and_then(|text| PhoneNumber::parse(&text).ok())),
+        );
+        bad += 1;
+        let why = format!("line {line}: {why}");
+        if named.len() < NAMED {
+            named.push(why.clone());
+        }
+        if asked.rejects.is_some() {
+            rejected.push((cells, why));
         }
     })?;
-    header.context("the file is empty")??;
+    if let Some(path) = asked.rejects.as_ref().filter(|_| bad > 0) {
+        write_rejects(path, &layout.names, &rejected)?;
+    }
+    if undated > 0 {
+        output::note(format_args!(
+            "{undated} rows have only a placeholder date, such as 1970-01-01, and exempt nobody"
+        ));
+    }
     let more = if bad > NAMED as u64 { format!("; and {} more", bad - NAMED as u64) } else { String::new() };
     let (all, conflict) = latest(rows);
     let (over, rows): (Vec<Row>, Vec<Row>) = all.into_iter().partition(|row| row.has_ended);
@@ -126,74 +188,22 @@ fn latest(mut rows: Vec<Row>) -> (Vec<Row>, Option<String>) {
     (rows, doubtful.map(conflict))
 }
 
-/// Names that differ in case, spaces, hyphens and underscores alone are the same.
-fn plain(name: &str) -> String {
-    name.to_lowercase().replace([' ', '-', '_'], "")
-}
-
-fn columns(names: &[String], asked: &ReadOptions) -> Result<Vec<Column>> {
-    let plain_names: Vec<String> = names.iter().map(|name| plain(name)).collect();
-    // Before any name is shown: in a file without a first line of names they are those of people.
-    let phones = plain_names.iter().filter(|name| ["phone", "phonenumber"].contains(&name.as_str())).count();
-    ensure!(phones > 0, "the first line must name the columns, such as phone_number,purchase_date");
-    let mut ignored: BTreeSet<String> = asked.ignored.iter().map(|name| plain(name)).collect();
-    if let Some(unknown) = asked.ignored.iter().find(|name| !plain_names.contains(&plain(name))) {
-        bail!("--ignore-column {unknown:?}: the file has no such column");
-    }
-    ignored.remove("");
-    let column = |(name, plain): (&String, &String)| match plain.as_str() {
-        _ if ignored.contains(plain) => Ok(Column::Ignored),
-        "" => Ok(Column::Nameless),
-        "phone" | "phonenumber" => Ok(Column::Field(|one| &mut one.phone_number)),
-        "purchasedate" => Ok(Column::Day(Ground::Purchase)),
-        "inquirydate" => Ok(Column::Day(Ground::Inquiry)),
-        "consentdate" => Ok(Column::Day(Ground::Consent)),
-        "since" => Ok(Column::Field(|one| &mut one.since)),
-        "ground" => Ok(Column::Field(|one| &mut one.ground)),
-        "expiresat" => Ok(Column::Field(|one| &mut one.expires_at)),
-        "proof" => Ok(Column::Field(|one| &mut one.proof)),
-        "proofsha256" => Ok(Column::Field(|one| &mut one.proof_sha256)),
-        "notes" => Ok(Column::Field(|one| &mut one.notes)),
-        "grantedby" => Ok(Column::Field(|one| &mut one.granted_by)),
-        "source" => Ok(Column::Field(|one| &mut one.source)),
-        // An export has them, and a new exemption has its own.
-        "exemptionid" | "grantedat" => Ok(Column::Ignored),
-        _ => bail!(
-            "unknown column {name:?}: every row in the file gets an exemption. Delete any rows that must not be \
-             called, then delete this column or skip it with --ignore-column"
-        ),
-    };
-    let columns = names.iter().zip(&plain_names).map(column).collect::<Result<Vec<_>>>()?;
-    let has = |name: &str| plain_names.iter().any(|known| known == name) && !ignored.contains(name);
-    let phones = ["phone", "phonenumber"].into_iter().filter(|name| has(name)).count();
-    ensure!(phones == 1, "the file needs exactly one phone_number column");
-    let is_twice = |at: usize| !plain_names[at].is_empty() && plain_names[..at].contains(&plain_names[at]);
-    if let Some(at) = (0..names.len()).find(|at| is_twice(*at)) {
-        bail!("column {:?} appears twice", names[at]);
-    }
-    ensure!(
-        has("since") || columns.iter().any(|column| matches!(column, Column::Day(_))),
-        "the file needs a purchase_date, inquiry_date or consent_date column, or a since column with --ground"
-    );
-    ensure!(
-        has("since") || (!has("ground") && asked.usual.ground.is_empty()),
-        "--ground or a ground column needs a since column; purchase_date, inquiry_date and consent_date imply \
-         their own basis"
-    );
-    Ok(columns)
-}
-
 /// Adds the exemptions of a row: one for each day that it has.
 fn exemptions(
     line: u64,
-    columns: &[Column],
+    layout: &Layout,
     cells: &[String],
     asked: &ReadOptions,
     rows: &mut Vec<Row>,
 ) -> Result<(), String> {
     let (mut one, mut days) = (GrantExemptionRequest::default(), Vec::new());
-    for (column, cell) in columns.iter().zip(cells).filter(|(_, cell)| !cell.is_empty()) {
+    for (column, cell) in layout.columns.iter().zip(cells).filter(|(_, cell)| !cell.is_empty()) {
         match column {
+            Column::Phone => {
+                one.phone_number = layout.number(cell).ok_or("not a valid number of the default country")?
+            }
+            Column::Since => original(cell).clone_into(&mut one.since),
+            Column::Basis => one.ground = cell.to_lowercase(),
             Column::Field(field) => original(cell).clone_into(field(&mut one)),
             Column::Day(ground) => days.push((ground.as_str().to_owned(), cell.clone())),
             Column::Ignored => {}
@@ -224,7 +234,13 @@ fn exemptions(
         one.granted_by.clone_from(&usual.granted_by);
     }
     for (ground, since) in days {
-        let since = day(&since).ok_or("invalid date: use YYYY-MM-DD, without a time")?;
+        if is_placeholder_date(&since) {
+            continue;
+        }
+        let since = layout.dates.day(&since).map_err(|why| match why {
+            LineError::DayOrMonth => "ambiguous day and month: use YYYY-MM-DD",
+            _ => "invalid date: use YYYY-MM-DD",
+        })?;
         if since > asked.today {
             return Err("the date is in the future".into());
         }
@@ -239,10 +255,16 @@ fn exemptions(
     Ok(())
 }
 
-/// A day as it is written here, or as a date of a spreadsheet comes.
-fn day(text: &str) -> Option<Date> {
-    let text = text.strip_suffix("T00:00:00Z").unwrap_or(text);
-    text.parse().ok().filter(|day: &Date| day.to_string() == text)
+// === impl Layout ===
+
+impl Layout {
+    /// A phone cell as the API takes it, which assumes North America.
+    fn number(&self, cell: &str) -> Option<String> {
+        match self.options.default_country {
+            1 => Some(original(cell).to_owned()),
+            _ => phone_number(original(cell), &self.options).map(|number| number.to_string()),
+        }
+    }
 }
 
 // === impl Row ===
@@ -283,7 +305,15 @@ mod tests {
     fn asked() -> ReadOptions {
         let usual = GrantExemptionRequest { granted_by: "crm".into(), ..GrantExemptionRequest::default() };
         let begins = "2026-06-01T12:00:00Z".parse().unwrap();
-        ReadOptions { usual, ignored: Vec::new(), only: None, today: date(2026, 6, 1), begins }
+        ReadOptions {
+            usual,
+            ignored: Vec::new(),
+            only: None,
+            today: date(2026, 6, 1),
+            begins,
+            default_country: 1,
+            rejects: None,
+        }
     }
 
     fn read(text: &str, asked: &ReadOptions) -> Result<Vec<String>, String> {
@@ -353,7 +383,7 @@ mod tests {
 
     #[test]
     fn a_column_by_any_other_name_refuses_the_file_unless_somebody_names_it() {
-        for name in ["Status", "may_call", "opt-in", "last purchase date", "mobile", "phone 2"] {
+        for name in ["Status", "may_call", "opt-in", "last contact date", "mobile", "phone 2"] {
             let text = format!("phone,purchase_date,{name}\n2015550100,2026-05-01,yes\n");
             let why = read(&text, &asked()).unwrap_err();
             assert!(why.contains(name) && why.contains("--ignore-column"), "{why}");
@@ -376,6 +406,16 @@ mod tests {
     }
 
     #[test]
+    fn a_crm_export_is_read_and_placeholder_dates_exempt_nobody() {
+        let text = "Customers\n\nName,Email,Mobile,Last Purchase Date\nAda,,2015550100,4/25/2026 9:00 AM\n\
+                    Bo,,2015550101,5/3/2026 9:00 AM\nCy,,2015550102,1/1/1900\n";
+        let expected = ["+12015550100 purchase 2026-04-25 crm", "+12015550101 purchase 2026-05-03 crm"];
+        assert_eq!(read(text, &asked()).unwrap(), expected);
+        let why = read("phone,purchase_date,Status,Opt in\n", &asked()).unwrap_err();
+        assert!(why.contains("\"Status\", \"Opt in\""), "{why}");
+    }
+
+    #[test]
     fn one_bad_line_refuses_the_file_by_its_number() {
         for line in [
             ",2026-05-01,,",
@@ -386,7 +426,6 @@ mod tests {
             "\"2015550100\n2015550101\",2026-05-01,,",
             "2015550100,5/1/2026,,",
             "2015550100,20260501,,",
-            "2015550100,2026-05-01T23:00:00Z,,",
             "2015550100,2026-06-02,,",
             "2015550100,2026-05-01,soon,",
             "2015550100,2026-05-01,,do not call",

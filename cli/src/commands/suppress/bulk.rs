@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use dnc_client::Client;
-use dnc_files::Options;
+use dnc_files::Purpose;
 use dnc_files::spreadsheet::original;
 use dnc_proto::v1::{AddSuppressionRequest, BulkAddSuppressionsRequest, BulkRemoveSuppressionsRequest};
 
@@ -17,7 +17,7 @@ use super::tally::BulkOperation;
 
 #[derive(clap::Args)]
 pub struct BulkAdd {
-    /// Input file: one number per line, a table (CSV, .xlsx) with a header that names a phone number column, or vCard.
+    /// Input file: one number per line, a table (CSV, .xlsx, JSON) or vCard.
     /// In a table, the columns reason, source, added_by, consumer_name, notes, expires_at, scope and origin override
     /// the flags for their row.
     file: PathBuf,
@@ -68,8 +68,9 @@ impl BulkAdd {
             answer.notes.iter().filter(|note| warned.insert((*note).clone())).for_each(crate::output::warning);
             Ok(answer.results)
         };
-        let own_id = |extent: Extent| name::of(&self.file, extent.longest, &usual).map(Some);
-        self.bulk.run(BulkOperation::Add, &self.file, &Options::default(), own_id, send).await
+        let options = self.bulk.options(Purpose::List);
+        let own_id = |extent: Extent| name::of(&self.file, extent.longest, &usual, &options).map(Some);
+        self.bulk.run(BulkOperation::Add, &self.file, &options, own_id, send).await
     }
 }
 
@@ -77,25 +78,38 @@ impl BulkAdd {
 fn item(usual: &AddSuppressionRequest, line: &Line) -> AddSuppressionRequest {
     let mut item = AddSuppressionRequest { phone_number: number(line), ..usual.clone() };
     for (column, text) in line.cells.iter().filter(|(_, text)| !text.is_empty()) {
-        let column = column.trim().to_lowercase().replace([' ', '-'], "_");
-        let field = match column.as_str() {
-            "reason" => &mut item.reason,
-            "source" => &mut item.source,
-            "added_by" => &mut item.added_by,
-            "consumer_name" => &mut item.consumer_name,
-            "notes" => &mut item.notes,
-            "expires_at" => &mut item.expires_at,
-            "scope" => &mut item.scope,
-            "origin" => &mut item.origin,
-            // A name, a city: files have more columns than an opt-out has fields.
-            _ => continue,
-        };
+        let column = field_name(column);
+        let Some(field) = field(&mut item, &column) else { continue };
         original(text).clone_into(field);
         if column == "expires_at" {
             item.expires_in = None;
         }
     }
     item
+}
+
+fn field_name(column: &str) -> String {
+    column.trim().to_lowercase().replace([' ', '-'], "_")
+}
+
+fn field<'a>(item: &'a mut AddSuppressionRequest, name: &str) -> Option<&'a mut String> {
+    Some(match name {
+        "reason" => &mut item.reason,
+        "source" => &mut item.source,
+        "added_by" => &mut item.added_by,
+        "consumer_name" => &mut item.consumer_name,
+        "notes" => &mut item.notes,
+        "expires_at" => &mut item.expires_at,
+        "scope" => &mut item.scope,
+        "origin" => &mut item.origin,
+        // A name, a city: files have more columns than an opt-out has fields.
+        _ => return None,
+    })
+}
+
+/// Whether a column's values are stored with each opt-out.
+pub fn is_stored(column: &str) -> bool {
+    field(&mut AddSuppressionRequest::default(), &field_name(column)).is_some()
 }
 
 fn number(line: &Line) -> String {
@@ -119,8 +133,7 @@ impl BulkRemove {
             };
             client.bulk_remove_suppressions(request).await.map(|answer| answer.results)
         };
-        // A flag that a number may be called is no reason to leave its entry.
-        let options = Options { all_rows: true, ..Options::default() };
+        let options = self.bulk.options(Purpose::OptOutRemoval);
         // The same file that comes again later takes back what was added since: it is another removal.
         self.bulk.run(BulkOperation::Remove, &self.file, &options, |_| Ok(None), send).await
     }

@@ -47,11 +47,15 @@ pub struct Lines {
 }
 
 /// What a whole file has.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Extent {
     pub numbers: u64,
+    /// How many of them are invalid.
+    pub invalid: u64,
     /// Bytes in the cells of its longest row.
     pub longest: usize,
+    /// How each of its tables was read.
+    pub tables: Vec<ReadAs>,
 }
 
 /// Takes back the lines that did not get through.
@@ -103,6 +107,7 @@ pub async fn check(path: &Path, options: &Options, partial: bool, rejects: Optio
         let (mut rejects, mut kept) = (rejects.map(Rejects::new), Ok(()));
         let read_as = read(&path, file, &options, &mut |line| {
             extent.numbers += 1;
+            extent.invalid += u64::from(line.number.is_err());
             extent.longest = extent.longest.max(line.cells.iter().map(|(_, text)| text.len()).sum());
             if let (Err(why), false) = (line.number, partial) {
                 count += 1;
@@ -117,7 +122,8 @@ pub async fn check(path: &Path, options: &Options, partial: bool, rejects: Optio
         });
         kept?;
         rejects.map_or(Ok(()), Rejects::finish)?;
-        for read_as in read_as?.iter().map(ReadAs::to_string).filter(|text| !text.is_empty()) {
+        extent.tables = read_as?;
+        for read_as in extent.tables.iter().map(ReadAs::to_string).filter(|text| !text.is_empty()) {
             output::note(format_args!("read as: {read_as}"));
         }
         if count > 0 {

@@ -9,6 +9,7 @@ mod entry;
 mod lines;
 mod name;
 pub(super) mod parts;
+mod preview;
 mod search;
 pub(super) mod size;
 mod tally;

@@ -8,6 +8,7 @@ use std::path::Path;
 use std::time::UNIX_EPOCH;
 
 use anyhow::{Context, Result};
+use dnc_files::Options;
 use dnc_proto::v1::AddSuppressionRequest;
 use prost::Message;
 use sha2::{Digest, Sha256};
@@ -16,8 +17,15 @@ use uuid::Uuid;
 use super::size::PartSize;
 
 /// The id of a file whose numbers are added with these words. `longest` is the bytes of its longest row.
-pub fn of(path: &Path, longest: usize, usual: &AddSuppressionRequest) -> Result<Uuid> {
+pub fn of(path: &Path, longest: usize, usual: &AddSuppressionRequest, options: &Options) -> Result<Uuid> {
     let mut hash = words(usual);
+    // The defaults add nothing, so that an upload from an earlier release can be resumed.
+    if options.csv_column.is_some() || options.default_country != 1 {
+        let columns = options.csv_column.as_deref().unwrap_or_default();
+        hash.update(options.default_country.to_be_bytes());
+        hash.update((columns.len() as u64).to_be_bytes());
+        hash.update(columns);
+    }
     // Who asks again, after a purchase say, is in a file that was written anew, though it may read the same.
     let written = std::fs::metadata(path).and_then(|known| known.modified());
     let written = written.with_context(|| format!("cannot read {}", path.display()))?;
@@ -80,6 +88,18 @@ mod tests {
 
     use super::*;
 
+    fn id_of(path: &Path, longest: usize, usual: &AddSuppressionRequest) -> Result<Uuid> {
+        of(path, longest, usual, &Options::default())
+    }
+
+    #[test]
+    fn another_column_or_country_is_another_request() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let id = |options: Options| of(file.path(), 0, &AddSuppressionRequest::default(), &options).unwrap();
+        assert_ne!(id(Options::default()), id(Options { default_country: 44, ..Options::default() }));
+        assert_ne!(id(Options::default()), id(Options { csv_column: Some("2".into()), ..Options::default() }));
+    }
+
     /// Says when a file was written last, in seconds since 1970.
     fn written(path: &Path, at: u64) {
         let file = File::options().write(true).open(path).unwrap();
@@ -93,7 +113,7 @@ mod tests {
             let path = folder.path().join("numbers.txt");
             std::fs::write(&path, text).unwrap();
             written(&path, 1);
-            of(&path, 0, usual).unwrap()
+            id_of(&path, 0, usual).unwrap()
         };
         let metadata =
             |pairs: &[(&str, &str)]| pairs.iter().map(|(key, value)| ((*key).into(), (*value).into())).collect();
@@ -119,7 +139,7 @@ mod tests {
         std::fs::write(&path, "2015550100\n").unwrap();
         let [then, now] = [1, 2].map(|at| {
             written(&path, at);
-            of(&path, 0, &AddSuppressionRequest::default()).unwrap()
+            id_of(&path, 0, &AddSuppressionRequest::default()).unwrap()
         });
         assert_ne!(then, now, "a file that was written anew is another request");
     }
@@ -128,7 +148,8 @@ mod tests {
     fn force_changes_no_id_however_long_the_rows_are() {
         let file = tempfile::NamedTempFile::new().unwrap();
         for longest in 1_990..2_010 {
-            let id = |force| of(file.path(), longest, &AddSuppressionRequest { force, ..Default::default() }).unwrap();
+            let id =
+                |force| id_of(file.path(), longest, &AddSuppressionRequest { force, ..Default::default() }).unwrap();
             assert_eq!(id(false), id(true), "{longest}");
         }
     }
@@ -138,7 +159,7 @@ mod tests {
     fn an_empty_file_has_this_id() {
         let file = tempfile::NamedTempFile::new().unwrap();
         written(file.path(), 0);
-        let id = of(file.path(), 0, &AddSuppressionRequest::default()).unwrap();
+        let id = id_of(file.path(), 0, &AddSuppressionRequest::default()).unwrap();
         assert_eq!((id.get_version_num(), id.to_string().as_str()), (8, "7498c3dd-7000-8d51-a4e2-478a506ed9df"));
     }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use dnc_client::{Client, Error};
-use dnc_files::Options;
+use dnc_files::{Options, Purpose};
 use dnc_proto::v1::SuppressionResult;
 use futures::{Stream, StreamExt, stream};
 use indicatif::ProgressBar;
@@ -17,10 +17,10 @@ use tokio_util::sync::CancellationToken;
 use tonic::Code;
 use uuid::Uuid;
 
-use super::IN_PART;
 use super::lines::{self, Extent, Line, Lines, Rejects};
 use super::size::PartSize;
 use super::tally::{BulkOperation, Tally, is_open};
+use super::{IN_PART, preview};
 use crate::args::Caller;
 use crate::commands::{bar, client, explain, rejects};
 use crate::{output, shutdown};
@@ -43,6 +43,15 @@ pub struct Bulk {
     /// twice.
     #[arg(long, value_name = "UUID")]
     request_id: Option<Uuid>,
+    /// Phone number columns, by name or position, separated by commas. Every row is read, whatever other columns say.
+    #[arg(long, value_name = "NAME")]
+    csv_column: Option<String>,
+    /// Calling code for numbers that have none, such as 44.
+    #[arg(long, value_name = "CODE", default_value_t = 1)]
+    default_country: u16,
+    /// Show what each column means and count the numbers, without changing anything.
+    #[arg(long)]
+    dry_run: bool,
     #[command(flatten)]
     pub caller: Caller,
 }
@@ -62,11 +71,23 @@ struct Run<'a> {
     tally: Tally,
     rejects: Option<Rejects>,
     bar: &'a ProgressBar,
+    /// Whether a batch was invalid, so that a retry would fail again.
+    is_rejected: bool,
 }
 
 // === impl Bulk ===
 
 impl Bulk {
+    /// How the file is read.
+    pub fn options(&self, purpose: Purpose) -> Options {
+        Options {
+            purpose,
+            csv_column: self.csv_column.clone(),
+            default_country: self.default_country,
+            ..Options::default()
+        }
+    }
+
     /// Sends a file. `own_id` is the id that the same file has again, if it has one.
     pub async fn run(
         &self,
@@ -79,6 +100,12 @@ impl Bulk {
         if let Some(path) = &self.rejects {
             rejects::check(path, &[file.to_owned()])?;
         }
+        if self.dry_run {
+            let extent = lines::check(file, options, self.partial, self.rejects.clone()).await?;
+            let (valid, stores_fields) = (extent.numbers - extent.invalid, options.purpose == Purpose::List);
+            preview::print(self.caller.output, &extent.tables, valid, extent.invalid, stores_fields)?;
+            return Ok(ExitCode::from(if extent.invalid == 0 { 0 } else { IN_PART }));
+        }
         let can_be_read_again =
             std::fs::metadata(file).with_context(|| format!("cannot read {}", file.display()))?.is_file();
         let extent = match can_be_read_again {
@@ -89,7 +116,7 @@ impl Bulk {
                 file.display()
             ),
         };
-        let numbers = extent.map(|extent| extent.numbers);
+        let numbers = extent.as_ref().map(|extent| extent.numbers);
         let own_id = extent.filter(|_| self.request_id.is_none()).map_or(Ok(None), own_id)?;
         let base = self.request_id.or(own_id).unwrap_or_else(Uuid::now_v7);
         let again = match own_id {
@@ -100,7 +127,12 @@ impl Bulk {
 
         let stop = shutdown::on_signals()?;
         let bar = bar::numbers(numbers);
-        let mut run = Run { tally: Tally::default(), rejects: self.rejects.clone().map(Rejects::new), bar: &bar };
+        let mut run = Run {
+            tally: Tally::default(),
+            rejects: self.rejects.clone().map(Rejects::new),
+            bar: &bar,
+            is_rejected: false,
+        };
         let usual = client(&self.caller)?;
         let patient = usual.clone().with_patience(PATIENCE);
         let in_vain = AtomicBool::new(false);
@@ -121,7 +153,10 @@ impl Bulk {
         bar.finish_and_clear();
         run.rejects.map_or(Ok(()), Rejects::finish)?;
         run.tally.print(deed, self.caller.output, base, numbers)?;
-        done.with_context(|| format!("the upload did not finish; {again}"))?;
+        done.map_err(|why| match run.is_rejected {
+            true => why.context("the upload was rejected; fix the file, or pass --partial to skip the invalid rows"),
+            false => why.context(format!("the upload did not finish; {again}")),
+        })?;
         if stop.is_cancelled() {
             output::note(format_args!("stopped; request id {base}; to resume, {again}"));
         }
@@ -204,6 +239,7 @@ impl Run<'_> {
                     self.tally.add_unanswered(part.lines.len());
                 }
                 let is_refused = why.status().is_some_and(|status| status.code() == Code::InvalidArgument);
+                self.is_rejected |= is_refused;
                 let first = part.lines.first().filter(|_| is_refused).map(|line| line.line);
                 let why = explain(why);
                 // The router names what is wrong by its place in the request.

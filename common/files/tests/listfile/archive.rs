@@ -105,10 +105,12 @@ fn one_empty_or_unknown_file_refuses_the_archive() {
 }
 
 #[test]
-fn an_archive_within_an_archive_is_refused() {
+fn an_archive_within_an_archive_is_read_but_no_deeper_one() {
     let inner = zip_of(&[("a.txt", "201,5550100\n")]);
     for name in ["inner.zip", "inner.txt"] {
         let outer = zip_of(&[("b.txt", b"201,5550101\n".as_slice()), (name, &inner)]);
+        assert_eq!(reading("lists.zip", &outer).unwrap().1, [12_015_550_101, 12_015_550_100]);
+        let outer = zip_of(&[(name, outer)]);
         assert!(matches!(reading("lists.zip", outer), Err(ListFileError::NestedArchive { .. })));
     }
 }

@@ -30,8 +30,8 @@ fn the_column_is_found_by_its_name() {
 }
 
 #[test]
-fn a_column_of_another_name_is_not_guessed() {
-    for header in ["fax", "contact", "case number", "Phone Type"] {
+fn a_column_that_is_plainly_something_else_is_not_guessed() {
+    for header in ["fax", "case number", "SSN", "Account"] {
         let content = format!("{header},name\n2015550100,a\n");
         assert!(matches!(reading("list.csv", content), Err(ListFileError::UnknownFormat { .. })), "{header}");
     }
@@ -100,6 +100,11 @@ fn a_note_may_have_several_lines() {
     let content = "phone,notes,agent\r\n2015550100,\"call her shop:\r\n2015550199,instead,any time\r\nsays \"\"Ada\"\"\",x\r\n2015550101,,\r\n";
     let (summary, numbers) = reading("list.csv", content).unwrap();
     assert_eq!((numbers, summary.lines), (vec![A, B], 5));
+    assert_eq!(super::numbers("list.csv", "name,phone\n\"Ada\nExample\",2015550100\n"), [A]);
+    assert_eq!(
+        bad_lines(reading("list.csv", "name,phone\n\"Ada,2015550100\nBo\",2015550101\n")),
+        [(2, LineError::OpenQuote)]
+    );
     // Lines that are all rows of their own are no note: a quote was left open.
     let stray = "phone,size\n2015550100,\"5\n2015550101,7\n2015550102,5\"\n";
     assert_eq!(bad_lines(reading("list.csv", stray)), [(2, LineError::OpenQuote)]);

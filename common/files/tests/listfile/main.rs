@@ -5,10 +5,13 @@
 mod archive;
 mod bad_input;
 mod change;
+mod containers;
+mod content;
 mod csv;
 mod flat;
 mod hostile;
 mod international;
+mod leads;
 mod mapped;
 mod mapping;
 mod preview;

@@ -11,7 +11,7 @@ const MAIN: &str = "http://schemas.openxmlformats.org/spreadsheetml/2006/main";
 const RELATIONS: &str = "http://schemas.openxmlformats.org/officeDocument/2006/relationships";
 
 /// A workbook of sheets, each with its name and its rows as XML.
-fn workbook(sheets: &[(&str, &str)]) -> Vec<u8> {
+pub fn workbook(sheets: &[(&str, &str)]) -> Vec<u8> {
     let (mut names, mut links) = (String::new(), String::new());
     let mut parts = Vec::new();
     for (at, (name, rows)) in sheets.iter().enumerate() {
@@ -45,7 +45,7 @@ fn workbook(sheets: &[(&str, &str)]) -> Vec<u8> {
     zip_of(&parts)
 }
 
-fn text(place: &str, text: &str) -> String {
+pub fn text(place: &str, text: &str) -> String {
     format!("<c r=\"{place}\" t=\"inlineStr\"><is><t>{text}</t></is></c>")
 }
 
@@ -109,12 +109,38 @@ fn binary_workbooks_are_read_too() {
 fn a_sheet_that_may_hold_numbers_is_not_passed_over() {
     let list =
         format!("<row r=\"1\">{}</row><row r=\"2\"><c r=\"A2\"><v>2015550100</v></c></row>", text("A1", "Phone"));
-    let other = format!("<row r=\"1\">{}<c r=\"B1\"><v>2015550101</v></c></row>", text("A1", "Bo"));
+    let other = format!("<row r=\"1\">{}<c r=\"B1\"><v>2015550101</v></c></row>", text("A1", "Bo"))
+        .replace("2015550101", "201555010");
     let error = reading("book.xlsx", workbook(&[("One", &list), ("Two", &other)])).unwrap_err();
     assert!(matches!(&error, ListFileError::UnknownFormat { file } if file == "book.xlsx/Two"), "{error}");
     let short =
         format!("<row r=\"1\">{}</row><row r=\"2\"><c r=\"A2\"><v>201555010</v></c></row>", text("A1", "Phone"));
     assert_eq!(bad_lines(reading("book.xlsx", workbook(&[("One", &short)]))), [(2, LineError::TooFewDigits)]);
+}
+
+#[test]
+fn hidden_sheets_are_read_except_for_removals() {
+    let sheet = |number| format!("<row r=\"1\">{}</row><row r=\"2\">{}</row>", text("A1", "Phone"), text("A2", number));
+    let book = workbook(&[("New", &sheet("2015550100")), ("Old\" state=\"hidden", &sheet("2015550101"))]);
+    assert_eq!(reading("book.xlsx", &book).unwrap().1, [A, B]);
+    let removal = Options { purpose: dnc_files::Purpose::ListRemoval, ..Options::default() };
+    let (summary, numbers) = reading_with("book.xlsx", &book, &removal).unwrap();
+    assert_eq!((numbers, &summary.files[0].read_as.notes[..]), (vec![A], &["skipped: book.xlsx/Old".to_owned()][..]));
+    assert_eq!(reading("books.zip", zip_of(&[("book.xlsx", book)])).unwrap().1, [A, B]);
+}
+
+#[test]
+fn a_merged_cell_counts_for_each_of_its_rows() {
+    let rows = [
+        format!("<row r=\"1\">{}{}</row>", text("A1", "phone"), text("B1", "ends")),
+        format!("<row r=\"2\">{}{}</row>", text("A2", "a"), text("B2", "soon")),
+        format!("<row r=\"3\">{}<c r=\"B3\"/></row><row r=\"4\">{}</row>", text("A3", "b"), text("A4", "c")),
+        "</sheetData><mergeCells><mergeCell ref=\"B2:B3\"/></mergeCells><sheetData>".to_owned(),
+    ];
+    let mut lines = Vec::new();
+    let book = std::io::Cursor::new(workbook(&[("One", &rows.concat())]));
+    table("book", book, &Options::default(), &mut |_, cells| lines.push(cells.unwrap().join(" "))).unwrap();
+    assert_eq!(lines, ["phone ends", "a soon", "b soon", "c "]);
 }
 
 #[test]
@@ -154,7 +180,7 @@ fn a_table_in_which_nothing_is_guessed_stands_alone_and_hides_no_row() {
     let lines = |content: Vec<u8>| {
         let mut lines = Vec::new();
         let mut each = |line, cells: Result<Vec<String>, LineError>| lines.push((line, cells.unwrap().join(" ")));
-        table("book", std::io::Cursor::new(content), &Options::default(), &mut each).map(|()| lines)
+        table("book", std::io::Cursor::new(content), &Options::default(), &mut each).map(|_| lines)
     };
     let shown = row(1, "") + &row(3, " hidden=\"0\"");
     assert_eq!(

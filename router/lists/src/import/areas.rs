@@ -154,6 +154,14 @@ pub fn changes(
 // === impl Change ===
 
 impl Change {
+    /// For a file that ends in the middle of a line: stops a loss of more than 2% and of more than 2 numbers.
+    pub fn stop_if_cut_off(&mut self) {
+        let lost = self.before.saturating_sub(self.after);
+        if self.area.is_some() && lost > (self.before / 50).max(2) {
+            self.stop = Some(Stop::Drops);
+        }
+    }
+
     /// As callers are shown it.
     pub fn message(&self) -> v1::AreaChange {
         v1::AreaChange {

@@ -165,7 +165,7 @@ impl Imports {
         progress: &Progress,
     ) -> Result<Read, Error> {
         let how = read::How {
-            options: asked.options(&registry.settings.reading)?,
+            options: asked.options_for(registry)?,
             max_blocks: self.options.import.max_blocks,
             max_changes: self.options.import.max_changes,
             preview: asked.dry_run,
@@ -196,6 +196,11 @@ impl Imports {
         if add {
             // The notes about what a full list covers do not apply.
             notes.retain(|note| note != scope::COVERS_EVERYTHING);
+        }
+        if lists.ends_mid_line() && !add && registry.kind.is_official() {
+            notes.push(
+                "a file has no final line ending; if the list has shrunk, the download may have been cut off".into(),
+            );
         }
         if add && matches!(before, Some(Coverage::Everywhere(_))) {
             scope = scope.widened();
@@ -311,7 +316,10 @@ impl Read {
         let none = areas::Counts::new();
         let by_area = making.counts(&self.scope, before.map_or(&none, |content| &content.by_area), staged);
         let by_area = by_area.ok_or(Error::Unexpected)?;
-        let changes = areas::changes(&registry.settings.guard, &self.scope, before, &by_area, staged);
+        let mut changes = areas::changes(&registry.settings.guard, &self.scope, before, &by_area, staged);
+        if self.lists.ends_mid_line() && registry.settings.guard.shrink_percent.is_some() {
+            changes.iter_mut().for_each(Change::stop_if_cut_off);
+        }
         let (known, loaded) = (before.map(|content| &content.coverage), self.scope.coverage(&by_area));
         let case = LoadFacts {
             kind: registry.kind,

@@ -175,8 +175,8 @@ impl Imports {
     /// What a file is by its beginning: full lists and changes are not loaded together. A file that cannot be read is taken for a
     /// full list: whoever loads it says what is wrong.
     pub async fn kind_of(&self, registry: &Registry, name: &str, file: &File) -> ListKind {
-        let options = LoadRequest::of(v1::ImportHeader::default(), today())
-            .and_then(|asked| asked.options(&registry.settings.reading));
+        let options =
+            LoadRequest::of(v1::ImportHeader::default(), today()).and_then(|asked| asked.options_for(registry));
         let (Ok(options), Ok(file)) = (options, file.try_clone()) else { return ListKind::Full };
         let name = name.to_owned();
         let kind = tokio::task::spawn_blocking(move || read::kind(&name, file, &options)).await;

@@ -174,6 +174,11 @@ fn sort_out(error: dnc_files::ListFileError) -> Error {
 // === impl Lists ===
 
 impl Lists {
+    /// Whether a list has no final line ending, as after an interrupted download.
+    pub fn ends_mid_line(&self) -> bool {
+        self.files.iter().flat_map(|file| &file.lists).any(|list| list.read_as.ends_mid_line)
+    }
+
     /// Whether the files hold all there is, or changes.
     pub fn kind(&self) -> ListKind {
         match self.entries {

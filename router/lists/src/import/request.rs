@@ -1,8 +1,9 @@
 //! What the caller of an import asks for: the header, parsed once.
 
 use dnc_core::failure::Invalid;
+use dnc_core::place::Place;
 use dnc_core::registry::{Reading, Registry};
-use dnc_files::Format;
+use dnc_files::{Format, Purpose};
 use dnc_proto::v1;
 use jiff::civil::Date;
 
@@ -81,8 +82,18 @@ impl LoadRequest {
         Ok(Self { declaration: self.declaration.within(registry)?, ..self })
     }
 
+    /// How a registry's files are read. Unless a default country is set, national numbers belong to the registry's country.
+    pub fn options_for(&self, registry: &Registry) -> Result<dnc_files::Options, Invalid> {
+        let mut reading = registry.settings.reading.clone();
+        let area = Place::of_registry(registry.kind, &registry.settings).and_then(|place| place.areas().next());
+        if let Some(country) = area.filter(|area| !area.is_nanp() && reading.default_country == 1) {
+            (reading.default_country, reading.national_digits) = (country.to_u16(), None);
+        }
+        self.options(&reading)
+    }
+
     /// How the files of a registry with these settings are read.
-    pub fn options(&self, settings: &Reading) -> Result<dnc_files::Options, Invalid> {
+    fn options(&self, settings: &Reading) -> Result<dnc_files::Options, Invalid> {
         let asked = &self.reading;
         // A format that is asked for goes before a layout that is set, and the other way round.
         let mapping = match (&asked.mapping, asked.format) {
@@ -108,6 +119,7 @@ impl LoadRequest {
             default_country: country,
             national_digits: asked.national_digits.or(settings.national_digits.filter(|_| same_country)),
             csv_column: (!column.is_empty()).then(|| column.to_owned()),
+            purpose: if self.remove { Purpose::ListRemoval } else { Purpose::List },
             max_bad_lines: self.max_bad_lines,
             max_reject_bytes: if self.rejects { MAX_REJECTS } else { 0 },
             ..dnc_files::Options::default()

@@ -1,0 +1,145 @@
+//! What the columns of an exemption file mean. A column counts by its name alone. One that is not known needs a decision,
+//! because it could restrict who may be called.
+
+use anyhow::{Result, bail, ensure};
+use dnc_core::exemption::Ground;
+use dnc_proto::v1::GrantExemptionRequest;
+
+use super::rows::ReadOptions;
+
+/// Names of the phone column. The first two are preferred.
+const PHONE: [&str; 9] = [
+    "phone",
+    "phonenumber",
+    "telephone",
+    "telephonenumber",
+    "mobile",
+    "mobilephone",
+    "mobilenumber",
+    "cell",
+    "cellphone",
+];
+/// Columns that cannot restrict who may be called. An export's own ID and time are replaced on import.
+const UNRELATED: &str = "exemptionid grantedat rejectedbecause id name firstname lastname fullname middlename salutation title \
+    email emailaddress company companyname address address1 address2 street streetaddress city zip zipcode postalcode \
+    number orderid ordernumber invoicenumber accountid accountnumber accountname amount total ordertotal totalspent product";
+
+/// What a column contains.
+#[derive(Clone, Copy)]
+pub enum Column {
+    Phone,
+    /// The date of this basis.
+    Day(Ground),
+    /// The date of the basis in another column or in `--ground`.
+    Since,
+    Basis,
+    /// Another field of the exemption.
+    Field(fn(&mut GrantExemptionRequest) -> &mut String),
+    Ignored,
+    /// No header, as spreadsheets write next to a table.
+    Nameless,
+}
+
+/// Names that differ only in case, spaces, hyphens and underscores are the same.
+fn plain(name: &str) -> String {
+    name.to_lowercase().replace([' ', '-', '_'], "")
+}
+
+/// The meaning of each column of a header.
+pub fn of(names: &[String], asked: &ReadOptions) -> Result<Vec<Column>> {
+    let plain_names: Vec<String> = names.iter().map(|name| plain(name)).collect();
+    // Before any name is shown: without a header, they are the names and numbers of people.
+    let has_number = names.iter().any(|name| name.bytes().filter(u8::is_ascii_digit).count() >= 7);
+    ensure!(
+        !has_number && plain_names.iter().any(|name| PHONE.contains(&name.as_str())),
+        "the first line must name the columns, such as phone_number,purchase_date"
+    );
+    if let Some(unknown) = asked.ignored.iter().find(|name| !plain_names.contains(&plain(name))) {
+        bail!("--ignore-column {unknown:?}: the file has no such column");
+    }
+    let is_ignored = |name: &str| !name.is_empty() && asked.ignored.iter().any(|ignored| plain(ignored) == name);
+    let has_usual_phone = plain_names.iter().any(|name| PHONE[..2].contains(&name.as_str()) && !is_ignored(name));
+    let phones = if has_usual_phone { &PHONE[..2] } else { &PHONE[..] };
+    // Outside an address, a state may be a status.
+    let has_address =
+        plain_names.iter().any(|name| ["city", "zip", "postalcode"].iter().any(|part| name.ends_with(part)));
+    let (mut columns, mut unknown) = (Vec::new(), Vec::new());
+    for (name, key) in names.iter().zip(&plain_names) {
+        match Column::named(key) {
+            _ if is_ignored(key) => columns.push(Column::Ignored),
+            _ if phones.contains(&key.as_str()) => columns.push(Column::Phone),
+            Some(column) => columns.push(column),
+            None if has_address && ["state", "billingstate", "shippingstate"].contains(&key.as_str()) => {
+                columns.push(Column::Ignored)
+            }
+            None => unknown.push(format!("{name:?}")),
+        }
+    }
+    ensure!(
+        unknown.is_empty(),
+        "unknown column {}: every row in the file gets an exemption. Delete any rows that must not be called, then \
+         delete each of these columns or skip it with --ignore-column",
+        unknown.join(", ")
+    );
+    let count = |test: fn(&Column) -> bool| columns.iter().filter(|column| test(column)).count();
+    ensure!(count(|column| matches!(column, Column::Phone)) == 1, "the file needs exactly one phone_number column");
+    let is_twice = |at: usize| !plain_names[at].is_empty() && plain_names[..at].contains(&plain_names[at]);
+    if let Some(at) = (0..names.len()).find(|at| is_twice(*at)) {
+        bail!("column {:?} appears twice", names[at]);
+    }
+    let (has_since, bases) =
+        (count(|column| matches!(column, Column::Since)) > 0, count(|column| matches!(column, Column::Basis)));
+    ensure!(bases <= 1, "the file has both a basis and a ground column; delete one");
+    ensure!(
+        has_since || count(|column| matches!(column, Column::Day(_))) > 0,
+        "the file needs a purchase_date, inquiry_date or consent_date column, or a since column with --ground"
+    );
+    ensure!(
+        has_since || (bases == 0 && asked.usual.ground.is_empty()),
+        "--ground or a ground column needs a since column; purchase_date, inquiry_date and consent_date imply \
+         their own basis"
+    );
+    Ok(columns)
+}
+
+// === impl Column ===
+
+impl Column {
+    fn named(name: &str) -> Option<Self> {
+        let without = |prefixes: &[&str]| prefixes.iter().find_map(|prefix| name.strip_prefix(*prefix)).unwrap_or(name);
+        let is_unrelated =
+            UNRELATED.split(' ').any(|known| known == without(&["customer", "contact", "billing", "shipping"]));
+        Some(match without(&["last", "latest", "mostrecent"]) {
+            "purchasedate" | "orderdate" => Self::Day(Ground::Purchase),
+            "inquirydate" => Self::Day(Ground::Inquiry),
+            "consentdate" => Self::Day(Ground::Consent),
+            _ => match name {
+                "" => Self::Nameless,
+                "since" => Self::Since,
+                "ground" | "basis" => Self::Basis,
+                "expiresat" => Self::Field(|one| &mut one.expires_at),
+                "proof" => Self::Field(|one| &mut one.proof),
+                "proofsha256" => Self::Field(|one| &mut one.proof_sha256),
+                "notes" => Self::Field(|one| &mut one.notes),
+                "grantedby" => Self::Field(|one| &mut one.granted_by),
+                "source" => Self::Field(|one| &mut one.source),
+                _ if is_unrelated => Self::Ignored,
+                _ => return None,
+            },
+        })
+    }
+
+    /// Its meaning, for the user.
+    pub fn meaning(self) -> &'static str {
+        match self {
+            Self::Phone => "phone number",
+            Self::Day(Ground::Purchase) => "purchase date",
+            Self::Day(Ground::Inquiry) => "inquiry date",
+            Self::Day(Ground::Consent) => "consent date",
+            Self::Since => "date",
+            Self::Basis => "basis",
+            Self::Field(_) => "stored",
+            Self::Ignored | Self::Nameless => "ignored",
+        }
+    }
+}

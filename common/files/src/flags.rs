@@ -1,0 +1,108 @@
+//! The columns that decide whether a row's numbers belong on a list.
+
+use super::columns::{bars, owner_words, status_bars};
+use super::decode::text_of;
+use super::split::{Splitter, is_blank};
+
+/// The flag and status columns of a table.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Flags {
+    pub flags: Vec<Flag>,
+    /// Columns such as an opt-out date or a litigator mark. They select no rows, but can contradict a flag.
+    pub warnings: Vec<usize>,
+    pub statuses: Vec<Status>,
+}
+
+/// A column that says whether a number must not be called.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Flag {
+    pub column: usize,
+    /// Yes means that the number may be called.
+    pub callable: bool,
+    /// The phone column that it applies to, if it does not apply to all.
+    pub owner: Option<usize>,
+}
+
+/// A status column. Its vocabulary is the sender's own, so it selects no rows.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Status {
+    pub column: usize,
+    has_opt_out: bool,
+    has_other: bool,
+}
+
+// === impl Flags ===
+
+impl Flags {
+    pub fn add_status(&mut self, column: usize) {
+        self.statuses.push(Status { column, ..Status::default() });
+    }
+
+    /// Pairs flags such as `Home DNC` with phone columns such as `Home Phone`.
+    pub fn assign_owners(&mut self, names: &[String], numbers: &[usize]) {
+        if numbers.len() < 2 {
+            return;
+        }
+        let owner = |flag: &Flag| {
+            let words = owner_words(&names[flag.column]);
+            let owner = numbers.iter().copied().find(|&at| owner_words(&names[at]) == words)?;
+            Some((owner, words.is_empty()))
+        };
+        // A plain `DNC` belongs to a plain `Phone` only next to other pairs, and only if it says "phone".
+        if self.flags.iter().filter_map(owner).any(|(_, is_plain)| !is_plain) {
+            for flag in &mut self.flags {
+                let says_phone = names[flag.column].to_lowercase().contains("phone");
+                flag.owner = owner(flag).filter(|(_, is_plain)| !is_plain || says_phone).map(|(owner, _)| owner);
+            }
+        }
+    }
+
+    /// The flags that apply to a phone column.
+    pub fn of(&self, column: usize) -> impl Iterator<Item = &Flag> {
+        self.flags.iter().filter(move |flag| flag.owner.is_none_or(|owner| owner == column))
+    }
+
+    /// Whether the flags bar calls to a phone column of this row. `None` if none does and one is neither yes nor no.
+    pub fn bars(&self, column: usize, cells: &Splitter) -> Option<bool> {
+        let mut result = Some(false);
+        for flag in self.of(column) {
+            match bars(&text_of(cells.field(flag.column).unwrap_or_default()), flag.callable) {
+                Some(true) => return Some(true),
+                Some(false) => {}
+                None => result = None,
+            }
+        }
+        result
+    }
+
+    /// A column that contradicts flags that mark this row as callable.
+    pub fn contradiction(&self, cells: &Splitter) -> Option<usize> {
+        let cell = |at: usize| cells.field(at).unwrap_or_default();
+        let warns = |&at: &usize| {
+            let text = text_of(cell(at));
+            bars(&text, false).unwrap_or_else(|| text.bytes().any(|byte| matches!(byte, b'1'..=b'9')))
+        };
+        let mut statuses = self.statuses.iter().map(|status| status.column);
+        self.warnings
+            .iter()
+            .copied()
+            .find(warns)
+            .or_else(|| statuses.find(|&at| status_bars(&text_of(cell(at))) == Some(true)))
+    }
+
+    /// A status column that shows, with this row, that not every row is an opt-out.
+    pub fn mixed_status(&mut self, cells: &Splitter) -> Option<usize> {
+        for status in &mut self.statuses {
+            let Some(cell) = cells.field(status.column).filter(|cell| !is_blank(cell)) else { continue };
+            match status_bars(&text_of(cell)) {
+                Some(true) => status.has_opt_out = true,
+                Some(false) => return Some(status.column),
+                None => status.has_other = true,
+            }
+            if status.has_opt_out && status.has_other {
+                return Some(status.column);
+            }
+        }
+        None
+    }
+}

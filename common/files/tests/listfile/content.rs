@@ -1,0 +1,85 @@
+//! Columns and rows that are understood by their content as well as by their names.
+
+use dnc_files::{Dates, LineError, ListFileError, Options, Purpose, is_placeholder_date};
+
+use super::{bad_lines, numbers, reading, reading_with};
+
+const A: u64 = 12_015_550_100;
+const B: u64 = 12_015_550_101;
+
+fn error(content: &str) -> String {
+    reading("list.csv", content).unwrap_err().to_string()
+}
+
+#[test]
+fn a_column_of_phone_numbers_is_read_whatever_it_is_called() {
+    for content in [
+        "Landline;WhatsApp\n2015550100;12015550101\n",
+        "Title\nwho,reach1,reach2\nAda,2015550100,2015550101\n",
+        "DNC_Home,DNC_Cell,DNC_Work\n2015550100,2015550101,\n",
+        "Ada,2015550100,home\nBo,,mobile\nCy,2015550101,home\n",
+        "phone,optin_time,opted_in\n2015550100,,2025-01-01\n2015550101,2025-01-01 10:00,\n",
+    ] {
+        assert_eq!(numbers("list.csv", content), [A, B], "{content}");
+    }
+}
+
+#[test]
+fn a_column_that_is_not_read_is_named() {
+    let (summary, numbers) = reading("list.csv", "phone,Order Number,Fax\n2015550100,2015550198,2015550199\n").unwrap();
+    assert_eq!(numbers, [A]);
+    assert!(summary.files[0].read_as.to_string().ends_with("phone numbers: Order Number, Fax"));
+    assert!(error("from,to\n2015550199,2015550100\n").contains("candidates: from, to"));
+    let late = format!("phone,other\n{}2015550100,2015550101\n", "2015550100,\n".repeat(1_000));
+    assert_eq!(bad_lines(reading("list.csv", late)), [(1_002, LineError::UnreadNumber)]);
+    assert!(matches!(reading("list.csv", "A|2015550100\nD|2015550101\n"), Err(ListFileError::ChangeList { .. })));
+}
+
+#[test]
+fn a_removal_guesses_no_column_and_keeps_rows_that_are_marked_do_not_call() {
+    let removal = Options { purpose: Purpose::OptOutRemoval, ..Options::default() };
+    let read = |content| reading_with("list.csv", content, &removal);
+    assert!(matches!(read("phone,other\n2015550100,2015550101\n"), Err(ListFileError::Column { .. })));
+    assert_eq!(bad_lines(read("phone,dnc\n2015550100,no\n2015550101,yes\n")), [(3, LineError::MarkedDoNotCall)]);
+}
+
+#[test]
+fn a_flag_applies_to_its_own_phone_column() {
+    let content = "Home Phone,Home DNC,phone2,phone2_dnc\n2015550100,yes,2015550199,no\n2015550198,no,2015550101,yes\n";
+    assert_eq!(numbers("list.csv", content), [A, B]);
+    assert!(error("Phone,Mobile,Cell DNC\n2015550100,2015550101,no\n").contains("\"Phone\" has none"));
+}
+
+#[test]
+fn contradictions_and_mixed_statuses_are_named() {
+    assert!(
+        error("phone,opted_in,opt_out_date\n2015550100,true,2026-01-01\n").contains("\"opt_out_date\" contradicts")
+    );
+    assert!(error("phone,dnc,Litigator\n2015550100,no,yes\n").contains("\"Litigator\" contradicts"));
+    for other in ["subscribed", "SALE"] {
+        assert!(error(&format!("phone,Status\n2015550100,DNC\n2015550101,{other}\n")).contains("column \"Status\""));
+    }
+    assert_eq!(numbers("list.csv", "phone,status\n2015550100,active\n"), [A]);
+}
+
+#[test]
+fn national_numbers_may_have_their_trunk_prefix() {
+    for (default_country, content, number) in
+        [(44, "020 1555 0100\n", 442_015_550_100), (61, "0255500100\n", 61_255_500_100)]
+    {
+        let options = Options { default_country, ..Options::default() };
+        assert_eq!(reading_with("list.txt", content, &options).unwrap().1, [number]);
+    }
+}
+
+#[test]
+fn a_timestamp_has_its_earlier_day_and_a_placeholder_has_none() {
+    let dates = Dates::of([].into_iter());
+    for text in ["2026-05-01T23:00:00-05:00", "2026-05-02T01:00:00+02:00", "2026-05-01 10:00:00 UTC"] {
+        assert_eq!(dates.day(text).unwrap().to_string(), "2026-05-01");
+    }
+    assert!(
+        ["1970-01-01T00:00:00Z", "1/1/1900", "12/31/1969 19:00", "0000-00-00"].into_iter().all(is_placeholder_date)
+    );
+    assert!(!["1970-01-02", "1/1/26", "", "1900"].into_iter().any(is_placeholder_date));
+}
