@@ -160,6 +160,12 @@ expect 0 "+12015550123" "CLEAR"
 rest /api/v1/dnc/check/2015550123
 expect 0 '"verdict":"CLEAR"' '"may_call":true' '"on_dnc_list":false'
 
+title "Scrub a lead file: clean rows, blocked rows with their reasons, and a receipt"
+run "$DNC" scrub $samples/leads.csv --out "$work/scrubbed"
+expect 0 "valid until" "receipt.html"
+run cat "$work/scrubbed/clean.csv" "$work/scrubbed/blocked.csv"
+expect 0 "Lead B,07030,(201) 555-0123," "Lead C,07302,201-555-0124,201-555-0100,LISTED" "555-0125,,INVALID"
+
 title "A number in an area code that no list covers: UNKNOWN, so do not call"
 run "$DNC" check 212-555-0100
 expect 1 "UNKNOWN" "not_covered"

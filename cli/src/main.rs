@@ -79,6 +79,7 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Node(flags) => roles::node::run(flags).await,
         Command::Router(flags) => roles::router::run(flags).await,
         Command::Check(asked) => commands::check::run(asked).await,
+        Command::Scrub(asked) => commands::scrub::run(asked).await,
         Command::Import(asked) => commands::import::run(asked).await,
         Command::Registry(asked) => commands::registry::run(asked).await,
         Command::Suppress(asked) => commands::suppress::run(asked).await,

@@ -105,6 +105,8 @@ pub struct Judgement {
     pub missing: Vec<Missing>,
     /// What the verdict depends on that a client might not expect, such as a waiver.
     pub notes: Vec<String>,
+    /// For CLEAR: when the first list or exemption that it relies on expires, in milliseconds since 1970.
+    pub valid_until_ms: Option<u64>,
 }
 
 /// Who asks, and about which call.
@@ -182,13 +184,21 @@ pub fn judge(number: PhoneNumber, findings: &Findings, view: &View, asker: &Call
             }
         }
     }
-    let exemption = lift(&mut listings, findings, view, tenant, now, &mut notes);
+    let (exemption, exempt_until_ms) = lift(&mut listings, findings, view, tenant, now, &mut notes);
     listings.sort_by_key(|(reason, _)| *reason);
     let mut reasons: Vec<Reason> = listings.iter().filter(|(_, e)| !e.lifted).map(|(reason, _)| *reason).collect();
     reasons.dedup();
     let mut evidence: Vec<Evidence> = listings.into_iter().map(|(_, evidence)| evidence).collect();
     if !reasons.is_empty() {
-        return Judgement { verdict: Verdict::Listed, reasons, evidence, exemption, missing, notes };
+        return Judgement {
+            verdict: Verdict::Listed,
+            reasons,
+            evidence,
+            exemption,
+            missing,
+            notes,
+            valid_until_ms: None,
+        };
     }
     let mut search = Search::new(view, tenant, number, now.today);
     for registry in view.registries.iter().filter(|registry| registry.answers(tenant, number)) {
@@ -203,6 +213,7 @@ pub fn judge(number: PhoneNumber, findings: &Findings, view: &View, asker: &Call
     {
         search.note_undecided(registry);
     }
+    let valid_until_ms = earlier(search.days_left.map(|days| now.midnight_ms(days + 1)), exempt_until_ms);
     let (mut lacking, waivers) = search.finish();
     lacking.retain(|list| missing.iter().all(|known| known.registry != list.registry));
     missing.extend(lacking);
@@ -221,7 +232,8 @@ pub fn judge(number: PhoneNumber, findings: &Findings, view: &View, asker: &Call
             notes.push(OTHER_CAMPAIGN.into());
         }
     }
-    Judgement { verdict, reasons, evidence, exemption, missing, notes }
+    let valid_until_ms = valid_until_ms.filter(|_| verdict == Verdict::Clear);
+    Judgement { verdict, reasons, evidence, exemption, missing, notes, valid_until_ms }
 }
 
 /// The tenant's own entries that hold for this call.
@@ -256,7 +268,7 @@ fn rule_listings(number: PhoneNumber, view: &View, asker: &CallScope) -> Vec<(Re
         .collect()
 }
 
-/// Marks the listings that an exemption of the tenant lifts; gives the first exemption that lifts any.
+/// Marks the listings that an exemption of the tenant lifts; gives the first exemption that lifts any, and when a listing returns.
 fn lift(
     listings: &mut [(Reason, Evidence)],
     findings: &Findings,
@@ -264,10 +276,10 @@ fn lift(
     tenant: &Tenant,
     now: Now,
     notes: &mut Vec<String>,
-) -> Option<(RequestId, Ground)> {
+) -> (Option<(RequestId, Ground)>, Option<u64>) {
     let own: Vec<&Exemption> =
         findings.exemptions.iter().filter(|e| e.tenant == tenant.id && !e.has_expired(now.ms)).collect();
-    let mut used = None;
+    let (mut used, mut until_ms) = (None, None);
     for (_, evidence) in listings.iter_mut().filter(|(_, evidence)| evidence.version.is_some()) {
         let Some(registry) = view.registries.iter().find(|r| r.name == evidence.registry) else {
             continue;
@@ -277,13 +289,34 @@ fn lift(
         if let Some(exemption) = lifting.clone().find(|exemption| overdue(exemption).is_none()) {
             evidence.lifted = true;
             used = used.or(Some((exemption.id, exemption.ground)));
+            // The listing stays lifted until the last of its exemptions ends.
+            let ends = lifting.map(|exemption| exempt_until_ms(exemption, registry, tenant, now).unwrap_or(u64::MAX));
+            until_ms = earlier(until_ms, ends.max().filter(|end| *end < u64::MAX));
         } else if let Some(source) = lifting.find_map(overdue).filter(|_| notes.is_empty()) {
             notes.push(format!(
                 "an exemption does not apply because its source, {source}, is past its maximum age: import it again"
             ));
         }
     }
-    used
+    (used, until_ms)
+}
+
+/// When an exemption stops lifting a registry's listings: by its own expiry, the registry's months, or its source's maximum age.
+fn exempt_until_ms(exemption: &Exemption, registry: &ViewRegistry, tenant: &Tenant, now: Now) -> Option<u64> {
+    let first_day_without = earlier(exemption.end(registry.exemption_months), tenant.options.source_end(exemption));
+    earlier(exemption.expires_ms, first_day_without.map(|day| now.midnight_ms((day - now.today).get_days().into())))
+}
+
+fn earlier<T: Ord>(one: Option<T>, other: Option<T>) -> Option<T> {
+    one.into_iter().chain(other).min()
+}
+
+impl Now {
+    /// The start of the UTC day that is `days` after today.
+    fn midnight_ms(self, days: i64) -> u64 {
+        const DAY_MS: u64 = 86_400_000;
+        (self.ms / DAY_MS).saturating_add_signed(days) * DAY_MS
+    }
 }
 
 fn reason_of(kind: RegistryKind) -> Reason {
@@ -367,6 +400,7 @@ impl Judgement {
             exemption: None,
             missing: Vec::new(),
             notes: Vec::new(),
+            valid_until_ms: None,
         }
     }
 }

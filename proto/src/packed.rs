@@ -3,6 +3,18 @@
 use crate::v1;
 
 impl v1::PackedCheckResponse {
+    /// The index in `answers` of the result for the number at a position. `None` if the number is invalid or has no result.
+    pub fn answer_index(&self, at: usize) -> Option<usize> {
+        let byte = i32::from(*self.verdicts.get(at)?);
+        match self.answer.get(at) {
+            Some(index) => {
+                Some(*index as usize).filter(|index| self.answers.get(*index).is_some_and(|it| it.verdict == byte))
+            }
+            None if self.answer.is_empty() => self.answers.iter().position(|answer| answer.verdict == byte),
+            None => None,
+        }
+    }
+
     /// What a bulk would have answered for the number at a position, but for what it repeats of the request (the number, its
     /// correlation id) and of the response (revision, time). `None` where there is no such number, or the message is not whole.
     pub fn result(&self, at: usize) -> Option<v1::CheckResponse> {
@@ -12,11 +24,7 @@ impl v1::PackedCheckResponse {
             let place = self.errors.binary_search_by_key(&at, |error| error.at as usize).ok()?;
             return Some(v1::CheckResponse { error: self.errors[place].error.clone(), ..v1::CheckResponse::default() });
         }
-        let answer = match self.answer.get(at) {
-            Some(place) => self.answers.get(*place as usize).filter(|answer| answer.verdict == byte)?,
-            None if self.answer.is_empty() => self.answers.iter().find(|answer| answer.verdict == byte)?,
-            None => return None,
-        };
+        let answer = &self.answers[self.answer_index(at)?];
         let (verdict, cause) = match verdict {
             v1::PackedVerdict::Clear => (v1::Verdict::Clear, v1::UnknownCause::Unspecified),
             v1::PackedVerdict::Listed => (v1::Verdict::Listed, v1::UnknownCause::Unspecified),

@@ -39,6 +39,10 @@ pub enum Command {
     ///
     /// Exit codes: 0 if all numbers are CLEAR (or match --expect), 1 if at least one is not, 2 if at least one could not be checked.
     Check(crate::commands::check::Check),
+    /// Scrub a lead file: split it into rows that may be called and rows that may not, with a receipt.
+    ///
+    /// Exit codes: 0 on success, 1 if the results are complete but some numbers are UNKNOWN, 2 on failure (no results are written).
+    Scrub(crate::commands::scrub::ScrubArgs),
     /// Import list files into a registry as a new version.
     Import(crate::commands::import::Import),
     /// Manage registries, such as the National DNC Registry, state lists and litigator lists.

@@ -21,6 +21,7 @@ mod rejects;
 pub mod report;
 pub mod rollout;
 pub mod rule;
+pub mod scrub;
 pub mod suppress;
 pub mod sync;
 pub mod tenant;

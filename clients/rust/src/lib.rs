@@ -234,6 +234,17 @@ impl Client {
         Ok(self.call_for_best(policy, request, send, missing).await?)
     }
 
+    /// The same in the compact encoding, for large volumes.
+    pub async fn packed_check(&self, request: v1::PackedCheckRequest) -> Result<v1::PackedCheckResponse, Error> {
+        let policy = retry::CHECK.for_numbers(request.numbers.len());
+        let send = async |channel, request| checks(channel).packed_check(request).await;
+        let missing = |answer: &v1::PackedCheckResponse| {
+            let missing = answer.verdicts.iter().filter(|verdict| **verdict == v1::PackedVerdict::Unavailable as u8);
+            u32::try_from(missing.count()).unwrap_or(u32::MAX)
+        };
+        Ok(self.call_for_best(policy, request, send, missing).await?)
+    }
+
     /// Checks numbers as they come; answers come in their order. Not repeated when the router goes away.
     pub async fn check_stream(
         &self,

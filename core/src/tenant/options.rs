@@ -75,6 +75,12 @@ impl TenantOptions {
         Some(exemption.source())
             .filter(|name| self.exemption_sources.get(name).is_some_and(|source| source.is_overdue(today)))
     }
+
+    /// The first day on which the exemption's source is overdue unless it is imported again, if it has a maximum age.
+    pub fn source_end(&self, exemption: &Exemption) -> Option<Date> {
+        let source = self.exemption_sources.get(&exemption.source())?;
+        Some(source.imported_on.saturating_add((i64::from(source.max_age_days) + 1).days()))
+    }
 }
 
 impl ExemptionSource {

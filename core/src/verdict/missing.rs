@@ -61,6 +61,8 @@ pub(super) struct Search<'a> {
     today: Date,
     /// Whether a federal list of the number's country covers it, and is fresh.
     federal: bool,
+    /// The fewest days after today for which a list that must be current stays so.
+    pub(super) days_left: Option<i64>,
     found: Vec<Missing>,
     waivers: Vec<String>,
 }
@@ -69,15 +71,20 @@ pub(super) struct Search<'a> {
 
 impl<'a> Search<'a> {
     pub(super) fn new(view: &'a View, tenant: &'a Tenant, number: PhoneNumber, today: Date) -> Self {
-        Search { view, tenant, number, today, federal: false, found: Vec::new(), waivers: Vec::new() }
+        Search { view, tenant, number, today, federal: false, days_left: None, found: Vec::new(), waivers: Vec::new() }
     }
 
     /// A registry that answers the tenant covers the number, or must.
     #[inline]
     pub(super) fn note(&mut self, registry: &ViewRegistry) {
-        let is_fresh = registry.source(self.number).is_some_and(|source| self.late(registry, source).is_none());
+        let source = registry.source(self.number).filter(|source| source.list_date <= self.today);
+        let days_left = source.map(|source| i64::from(registry.max_age_days) - source.age_days(self.today));
+        let is_fresh = days_left.is_some_and(|days| days >= 0);
         self.federal |= is_fresh && registry.kind == RegistryKind::Federal && registry.reach.place.is_some();
         if is_fresh {
+            if registry.kind.ages() || self.tenant.terms.requires.registries.contains_key(&registry.id) {
+                self.days_left = super::earlier(self.days_left, days_left);
+            }
             return;
         }
         if let Some(fault) = self.fault(registry, &registry.reach) {

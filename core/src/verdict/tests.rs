@@ -302,6 +302,32 @@ fn no_exemption_lifts_an_internal_request_a_litigation_list_or_a_rule() {
 }
 
 #[test]
+fn a_clear_is_valid_until_the_moment_when_it_stops_being_clear() {
+    let at = |ms: u64| {
+        let moment = jiff::Timestamp::from_millisecond(ms as i64).expect("a time");
+        Now { today: moment.to_zoned(jiff::tz::TimeZone::UTC).date(), ms }
+    };
+    let start = 1_795_250_000_000;
+    let exempt = |exemptions| Findings { bulk: vec![FEDERAL], exemptions, ..nothing() };
+    let expiring = Exemption { expires_ms: Some(start + 5_000), ..consent() };
+    let inquiry = Exemption { ground: Ground::Inquiry, since: date(2026, 8, 25), expires_ms: None, ..consent() };
+    let permanent = Exemption { expires_ms: None, ..consent() };
+    for findings in [
+        nothing(),
+        exempt(vec![expiring.clone()]),
+        exempt(vec![inquiry.clone()]),
+        exempt(vec![expiring.clone(), inquiry]),
+        exempt(vec![expiring, permanent]),
+    ] {
+        let check = |ms| judge(number("2015550155"), &findings, &view(), &CallScope::tenant(DEFAULT_TENANT_ID), at(ms));
+        let until = check(start).valid_until_ms.expect("the federal list expires");
+        assert_eq!(check(until - 1).verdict, Verdict::Clear, "{findings:?}");
+        assert_ne!(check(until).verdict, Verdict::Clear, "{findings:?}");
+        assert_eq!(check(until).valid_until_ms, None);
+    }
+}
+
+#[test]
 fn an_exempted_number_is_still_unknown_where_lists_are_stale() {
     let findings = Findings { bulk: vec![FEDERAL], exemptions: vec![consent()], ..nothing() };
     let judged = ask("2015550155", &findings, &view(), date(2027, 1, 1));

@@ -90,6 +90,11 @@ impl RequestContext {
         &self.call_id
     }
 
+    /// The name of the request's tenant.
+    pub fn tenant_name(&self) -> &str {
+        self.ticket.tenant_name().and_then(|(name, _)| name.to_str().ok()).unwrap_or_default()
+    }
+
     /// The ids that go into the audit record.
     pub fn audit_ids(&self) -> AuditIds<'_> {
         let key = self.ticket.session().map_or("", |session| session.name());
@@ -114,6 +119,16 @@ impl RequestContext {
     /// The same for numbers that are given as integers, without an allocation per number.
     pub async fn check_packed(&self, field: &'static str, digits: &[u64]) -> Result<PackedResult, Rejection> {
         self.charge_bulk(field, digits.len(), PACKED_RESULT_BYTES)?;
+        self.check_digits(digits).await
+    }
+
+    /// Checks the next batch of a lead file. A scrub over its rate limit is slowed down instead of rejected.
+    pub async fn check_scrubbed(&self, digits: &[u64]) -> Result<PackedResult, Rejection> {
+        self.throttle(digits.len()).await;
+        self.check_digits(digits).await
+    }
+
+    async fn check_digits(&self, digits: &[u64]) -> Result<PackedResult, Rejection> {
         let (mut numbers, mut errors) = (Vec::with_capacity(digits.len()), Vec::new());
         for (at, digits) in digits.iter().enumerate() {
             match PhoneNumber::asked(*digits) {
@@ -136,11 +151,16 @@ impl RequestContext {
         numbers: Vec<Result<PhoneNumber, NumberError>>,
         ids: &[AuditIds<'_>],
     ) -> Result<BulkResult, Rejection> {
-        let wait = self.ticket.session().map(|session| session.spend(numbers.len()));
+        self.throttle(numbers.len()).await;
+        self.check_many(CheckKind::Stream, numbers, ids).await
+    }
+
+    /// Charges numbers to the rate limit, and waits until it allows them.
+    async fn throttle(&self, numbers: usize) {
+        let wait = self.ticket.session().map(|session| session.spend(numbers));
         if let Some(wait) = wait.filter(|wait| !wait.is_zero()) {
             tokio::time::sleep(wait).await;
         }
-        self.check_many(CheckKind::Stream, numbers, ids).await
     }
 
     pub(crate) fn stages(&self) -> &Arc<Stages> {

@@ -145,6 +145,7 @@ pub fn packed(judgement: &Judgement) -> v1::PackedAnswer {
         exemption: judgement.exemption.map(lifting),
         missing: judgement.missing.iter().map(missing).collect(),
         notes: judgement.notes.clone(),
+        valid_until: judgement.valid_until_ms.and_then(at),
     }
 }
 

@@ -20,6 +20,7 @@ pub fn listed(registry: &str) -> Judgement {
         exemption: None,
         missing: Vec::new(),
         notes: Vec::new(),
+        valid_until_ms: None,
     }
 }
 
@@ -33,6 +34,7 @@ pub fn clear(registry: &str) -> Judgement {
         exemption: None,
         missing: Vec::new(),
         notes: Vec::new(),
+        valid_until_ms: None,
     }
 }
 

@@ -9,5 +9,6 @@ pub mod grpc;
 mod heavy;
 mod operations;
 pub mod rest;
+mod scrub;
 pub mod state;
 mod subscriber;

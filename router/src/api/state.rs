@@ -12,6 +12,7 @@ use dnc_admin::tenants::Tenants;
 use dnc_audit::Audit;
 use dnc_cluster::SharedCluster;
 use dnc_cluster::counting::CheckCounters;
+use dnc_cluster::shares::Shares;
 use dnc_core::access::ApiKey;
 use dnc_events::webhooks::Webhooks;
 use dnc_events::{Events, Violations};
@@ -73,6 +74,8 @@ pub struct Services {
     pub counting: CheckCounters,
     /// Syncs.
     pub syncs: Syncs,
+    /// The scrubs that may run concurrently.
+    pub scrub_slots: Arc<Shares>,
     /// Limits.
     pub options: Arc<Options>,
     /// Says that the router stops: what could go on for long ends.
@@ -111,6 +114,7 @@ impl State {
             rules: Rules::new(cluster.clone()),
             operators: Operators::new(cluster.clone()),
             backups: Backups::new(cluster.clone(), lists, options.backup.clone(), stop.clone()),
+            scrub_slots: Shares::new(options.max_scrubs),
             counting,
             exemptions,
             imports,

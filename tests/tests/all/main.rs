@@ -31,6 +31,7 @@ mod released;
 mod repair;
 mod restart;
 mod routine;
+mod scrub;
 mod securing;
 mod sync;
 mod tls;

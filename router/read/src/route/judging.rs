@@ -129,7 +129,8 @@ impl Judgements {
             {
                 *place = *replacements.entry((clear, cause.as_str())).or_insert_with(|| {
                     let verdict = Verdict::Unknown(cause);
-                    let unknown = Judgement { verdict, ..self.distinct[clear].judgement().clone() };
+                    let unknown =
+                        Judgement { verdict, valid_until_ms: None, ..self.distinct[clear].judgement().clone() };
                     append(&mut self.distinct, Arc::new(unknown.into()))
                 });
             }

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use dnc_core::number::NumberError;
-use dnc_pipeline::{CallDetails, PackedResult, Rejection, Ticket};
+use dnc_pipeline::{CallDetails, PackedResult, Rejection, RequestContext, Ticket};
 use dnc_proto::v1;
 use dnc_read::answer;
 
@@ -11,11 +11,11 @@ use dnc_read::answer;
 pub async fn check(ticket: &Ticket, request: v1::PackedCheckRequest) -> Result<v1::PackedCheckResponse, Rejection> {
     let v1::PackedCheckRequest { numbers, call_id, checked_by, brand, campaign } = request;
     let context = ticket.context(CallDetails { call_id, checked_by, brand, campaign })?;
-    Ok(response(numbers.len(), &context.check_packed("numbers", &numbers).await?))
+    Ok(response(&context, numbers.len(), &context.check_packed("numbers", &numbers).await?))
 }
 
 /// The answer to so many numbers.
-fn response(numbers: usize, judged: &PackedResult) -> v1::PackedCheckResponse {
+pub fn response(context: &RequestContext, numbers: usize, judged: &PackedResult) -> v1::PackedCheckResponse {
     let distinct = judged.judgements.distinct();
     let verdicts: Vec<u8> = distinct.iter().map(|judged| byte(judged.told().verdict())).collect();
     let mut response = v1::PackedCheckResponse {
@@ -23,6 +23,7 @@ fn response(numbers: usize, judged: &PackedResult) -> v1::PackedCheckResponse {
         answers: distinct.iter().map(|judged| judged.told().clone()).collect(),
         errors: judged.errors.iter().map(|(at, error)| invalid(*at, *error)).collect(),
         revision: judged.revision,
+        tenant: context.tenant_name().into(),
         checked_at: Some(answer::moment(judged.checked_at)),
         ..v1::PackedCheckResponse::default()
     };

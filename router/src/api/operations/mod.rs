@@ -113,7 +113,10 @@ macro_rules! from_failures {
 from_failures!(
     Invalid,
     dnc_pipeline::AuthError,
+    dnc_pipeline::Rejection,
     dnc_pipeline::TenantError,
+    dnc_scrub::Error,
+    super::scrub::UploadError,
     dnc_admin::backup::Error,
     dnc_admin::keys::Error,
     dnc_admin::operate::Error,

@@ -29,6 +29,7 @@ mod read;
 mod registries;
 mod registry_body;
 mod report;
+mod scrub;
 mod socket;
 mod suppression_lists;
 mod sync;
@@ -122,6 +123,7 @@ fn long() -> Vec<OpenApiRouter<State>> {
         handlers::long(),
         suppression_lists::long_routes(),
         import::routes(),
+        scrub::routes(),
         versions::routes(),
         sync::routes(),
         backups::routes(),

@@ -6,6 +6,7 @@ mod cluster;
 mod document;
 mod idempotency;
 mod import;
+mod scrub;
 mod suppression;
 
 use dnc_proto::TENANT_KEY;

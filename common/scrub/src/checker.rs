@@ -1,0 +1,196 @@
+//! Checks one batch of numbers, and retries while a router is busy or a shard elects a leader.
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use dnc_core::failure::Kind;
+use dnc_proto::v1::{self, PackedVerdict};
+use dnc_retry::RetryPolicy;
+use futures::future::BoxFuture;
+use tokio::time::{Instant, sleep};
+
+use crate::decision::{Outcome, Verdict};
+
+const RETRY: RetryPolicy = RetryPolicy::jittered(Duration::from_millis(100), Duration::from_secs(2));
+/// How long no request may succeed before the scrub fails.
+const ERROR_PATIENCE: Duration = Duration::from_secs(120);
+/// How long a shard may be unavailable before its numbers count as UNKNOWN.
+const SHARD_PATIENCE: Duration = Duration::from_secs(30);
+
+/// A way to the check pipeline. It records every number in the audit log under the scrub's ID.
+pub trait Checker: Send + Sync {
+    /// One attempt to check these E.164 numbers.
+    fn check(&self, numbers: Vec<u64>) -> BoxFuture<'_, Result<v1::PackedCheckResponse, CheckError>>;
+}
+
+/// A failed check.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("{message}")]
+pub struct CheckError {
+    /// `Unavailable` and `Exhausted` are retried.
+    pub kind: Kind,
+    /// The router's message.
+    pub message: String,
+    /// The delay that the router requested.
+    pub retry_after: Option<Duration>,
+}
+
+/// The outcomes of a batch. Numbers with the same result share one.
+#[derive(Default)]
+pub struct Outcomes {
+    pub distinct: Vec<Outcome>,
+    /// For each number, its index in `distinct`.
+    pub index: Vec<usize>,
+    /// The tenant that the router checked for; empty from a router of release 0.2.
+    pub tenant: String,
+}
+
+/// A checker with the retry state that all batches of a scrub share.
+pub struct RetryingChecker {
+    checker: Arc<dyn Checker>,
+    state: Mutex<State>,
+}
+
+#[derive(Clone, Copy)]
+struct State {
+    last_success: Instant,
+    /// When the current outage of a shard was first seen. It is waited for once, not once per batch.
+    outage_since: Option<Instant>,
+}
+
+impl RetryingChecker {
+    pub fn new(checker: Arc<dyn Checker>) -> Self {
+        Self { checker, state: Mutex::new(State { last_success: Instant::now(), outage_since: None }) }
+    }
+
+    pub async fn check(&self, numbers: Vec<u64>) -> Result<Outcomes, CheckError> {
+        let mut outcomes = Outcomes { index: vec![0; numbers.len()], ..Outcomes::default() };
+        let (mut open, mut backoff) = (Vec::from_iter(0..numbers.len()), RETRY.backoff());
+        while !open.is_empty() {
+            outcomes.add(&open, self.request(open.iter().map(|at| numbers[*at]).collect()).await?)?;
+            open.retain(|at| outcomes.distinct[outcomes.index[*at]].is_unavailable());
+            let since = self.update(|state| {
+                state.outage_since = (!open.is_empty()).then(|| state.outage_since.unwrap_or_else(Instant::now));
+            });
+            match since.outage_since {
+                Some(since) if since.elapsed() < SHARD_PATIENCE => sleep(backoff.next_delay()).await,
+                _ => break,
+            }
+        }
+        Ok(outcomes)
+    }
+
+    async fn request(&self, numbers: Vec<u64>) -> Result<v1::PackedCheckResponse, CheckError> {
+        let (started, mut backoff) = (Instant::now(), RETRY.backoff());
+        loop {
+            let error = match self.checker.check(numbers.clone()).await {
+                Ok(response) => {
+                    self.update(|state| state.last_success = Instant::now());
+                    return Ok(response);
+                }
+                Err(error) => error,
+            };
+            let waited = self.update(|_| {}).last_success.max(started).elapsed();
+            if !matches!(error.kind, Kind::Unavailable | Kind::Exhausted) || waited > ERROR_PATIENCE {
+                return Err(error);
+            }
+            sleep(backoff.next_delay().max(error.retry_after.unwrap_or_default()).min(ERROR_PATIENCE)).await;
+        }
+    }
+
+    fn update(&self, change: impl FnOnce(&mut State)) -> State {
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        change(&mut state);
+        *state
+    }
+}
+
+impl Outcomes {
+    /// Records the response to the numbers at `positions`. Fails unless it has a result for each.
+    fn add(&mut self, positions: &[usize], response: v1::PackedCheckResponse) -> Result<(), CheckError> {
+        let incomplete = || {
+            let message = "the router's response does not have a result for every number".into();
+            CheckError { kind: Kind::Internal, message, retry_after: None }
+        };
+        if response.verdicts.len() != positions.len() {
+            return Err(incomplete());
+        }
+        let first = self.distinct.len();
+        self.distinct.extend(response.answers.iter().cloned().map(Outcome::of));
+        for (at, position) in positions.iter().enumerate() {
+            self.index[*position] = match response.answer_index(at) {
+                Some(index) => first + index,
+                None if i32::from(response.verdicts[at]) == PackedVerdict::Invalid as i32 => {
+                    let error = response.result(at).and_then(|result| result.error).ok_or_else(incomplete)?;
+                    self.distinct.push(Outcome::without_check(Verdict::Invalid, error.message));
+                    self.distinct.len() - 1
+                }
+                None => return Err(incomplete()),
+            };
+        }
+        self.tenant = response.tenant;
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use futures::FutureExt;
+
+    use super::*;
+
+    /// Responds to its n-th request with one verdict for all numbers, or with an error.
+    struct Script<F>(AtomicUsize, F);
+
+    impl<F: Fn(usize) -> Result<PackedVerdict, Kind> + Send + Sync> Checker for Script<F> {
+        fn check(&self, numbers: Vec<u64>) -> BoxFuture<'_, Result<v1::PackedCheckResponse, CheckError>> {
+            let response = self.1(self.0.fetch_add(1, Ordering::Relaxed)).map(|verdict| v1::PackedCheckResponse {
+                verdicts: vec![verdict as u8; numbers.len().min(3)],
+                answers: vec![v1::PackedAnswer { verdict: verdict.into(), ..Default::default() }],
+                ..Default::default()
+            });
+            std::future::ready(response.map_err(|kind| CheckError { kind, message: "no".into(), retry_after: None }))
+                .boxed()
+        }
+    }
+
+    fn checker(script: impl Fn(usize) -> Result<PackedVerdict, Kind> + Send + Sync + 'static) -> RetryingChecker {
+        RetryingChecker::new(Arc::new(Script(AtomicUsize::new(0), script)))
+    }
+
+    async fn verdict(checker: &RetryingChecker) -> Result<Verdict, Kind> {
+        let outcomes = checker.check(vec![12_015_550_100]).await.map_err(|error| error.kind)?;
+        Ok(outcomes.distinct[outcomes.index[0]].verdict)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_busy_router_and_a_failover_are_waited_out() {
+        let steps = [Err(Kind::Exhausted), Err(Kind::Unavailable), Ok(PackedVerdict::Unavailable)];
+        let checker = checker(move |n| steps.get(n).copied().unwrap_or(Ok(PackedVerdict::Listed)));
+        assert_eq!(verdict(&checker).await, Ok(Verdict::Listed));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_lost_shard_is_waited_for_once() {
+        let (checker, started) = (checker(|_| Ok(PackedVerdict::Unavailable)), Instant::now());
+        for _ in 0..10 {
+            assert_eq!(verdict(&checker).await, Ok(Verdict::Unknown));
+        }
+        assert!((SHARD_PATIENCE..2 * SHARD_PATIENCE).contains(&started.elapsed()));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_rejection_fails_immediately_and_an_outage_eventually() {
+        let started = Instant::now();
+        assert_eq!(verdict(&checker(|_| Err(Kind::Forbidden))).await, Err(Kind::Forbidden));
+        assert_eq!(started.elapsed(), Duration::ZERO);
+        assert_eq!(verdict(&checker(|_| Err(Kind::Unavailable))).await, Err(Kind::Unavailable));
+    }
+
+    #[tokio::test]
+    async fn a_short_response_is_an_error() {
+        assert!(checker(|_| Ok(PackedVerdict::Clear)).check(vec![12_015_550_100; 4]).await.is_err());
+    }
+}

@@ -1,0 +1,141 @@
+//! Builds output rows from input rows. A cell keeps its bytes unless it is emptied or escaped. No I/O.
+
+use std::borrow::Cow;
+use std::ops::Range;
+
+use dnc_files::{LeadTable, cell_spans};
+
+/// The column name for a file that has one number per line.
+const ONLY_COLUMN: &[u8] = b"phone_number";
+
+/// Writes the rows of one table.
+pub struct Formatter {
+    /// `None` if each line of the input is one cell.
+    delimiter: Option<u8>,
+    width: usize,
+    /// In a workbook's rows, quotes mark text. Text cells are never run as formulas.
+    is_workbook: bool,
+    escapes: bool,
+    spans: Vec<Range<usize>>,
+    /// The row that was built last, without a line ending.
+    pub row: Vec<u8>,
+    /// The cells that were escaped so far.
+    pub escaped: u64,
+}
+
+/// What to do with an input cell.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Edit {
+    /// Escape it if it is a formula.
+    Escape,
+    /// Keep it: it is a phone number.
+    Keep,
+    Empty,
+}
+
+/// The text of a cell without its quotes.
+pub fn unquoted(cell: &[u8]) -> Cow<'_, [u8]> {
+    let [b'"', inner @ .., b'"'] = cell else { return Cow::Borrowed(cell) };
+    let mut is_pair = false;
+    let is_kept = |byte: &u8| {
+        is_pair = *byte == b'"' && !is_pair;
+        !is_pair
+    };
+    if inner.contains(&b'"') { inner.iter().copied().filter(is_kept).collect() } else { Cow::Borrowed(inner) }
+}
+
+/// A row's cells, with their quotes.
+pub fn cells(text: &[u8], delimiter: Option<u8>) -> Vec<&[u8]> {
+    delimiter.map_or_else(|| vec![text], |delimiter| cell_spans(text, delimiter).map(|span| &text[span]).collect())
+}
+
+/// The column names in the file's own encoding.
+pub fn names(table: &LeadTable) -> Vec<Vec<u8>> {
+    match (&table.header, table.delimiter) {
+        (Some(header), _) => cells(header, table.delimiter).iter().map(|it| unquoted(it).trim_ascii().into()).collect(),
+        (None, None) => vec![ONLY_COLUMN.into()],
+        (None, Some(_)) => table.names.iter().map(|name| name.clone().into()).collect(),
+    }
+}
+
+/// Whether a spreadsheet would run this text as a formula. A signed number or a phone number is harmless.
+fn is_formula(text: &[u8]) -> bool {
+    matches!(text, [b'=' | b'+' | b'-' | b'@' | b'\t' | b'\r', ..])
+        && !text.iter().all(|byte| byte.is_ascii_digit() || b" +-().,%$/\"".contains(byte))
+}
+
+impl Formatter {
+    pub fn new(table: &LeadTable, verbatim: bool) -> Self {
+        let is_workbook = table.sheet.is_some();
+        Self {
+            delimiter: table.delimiter,
+            width: table.names.len().max(1),
+            is_workbook,
+            escapes: !verbatim && !is_workbook,
+            spans: Vec::new(),
+            row: Vec::new(),
+            escaped: 0,
+        }
+    }
+
+    /// Starts a row with the input's cells. If it is `aligned`, it has exactly the header's columns, so that more can be added.
+    pub fn copy(&mut self, text: &[u8], aligned: bool, edit: impl Fn(usize) -> Edit) {
+        self.row.clear();
+        self.spans.clear();
+        match self.delimiter {
+            Some(delimiter) => self.spans.extend(cell_spans(text, delimiter)),
+            None if aligned => return self.text(&unquoted(text), edit(0) == Edit::Escape),
+            None => self.spans.push(0..text.len()),
+        }
+        if aligned {
+            self.spans.resize(self.width, text.len()..text.len());
+        }
+        for (column, span) in self.spans.iter().enumerate() {
+            if column > 0 {
+                self.row.push(self.delimiter.unwrap_or(b','));
+            }
+            let cell = &text[span.clone()];
+            let (quote, content) = cell.split_at(usize::from(cell.starts_with(b"\"")));
+            if self.escapes && is_formula(content) && edit(column) == Edit::Escape {
+                self.escaped += 1;
+                self.row.extend([quote, b"'", content].concat());
+            } else if edit(column) != Edit::Empty {
+                self.row.extend_from_slice(cell);
+            }
+        }
+    }
+
+    /// Starts an aligned row for input that does not fit the header. All of it goes into the first cell, so nothing is lost.
+    pub fn copy_malformed(&mut self, text: &[u8]) {
+        self.row.clear();
+        self.text(text, true);
+        (1..self.width).for_each(|_| self.add(b""));
+    }
+
+    /// Whether a row has text beyond the header's columns.
+    pub fn overflows(&self, text: &[u8]) -> bool {
+        cells(text, self.delimiter).iter().skip(self.width).any(|cell| !cell.is_empty())
+    }
+
+    /// Adds a cell to the row.
+    pub fn add(&mut self, text: &[u8]) {
+        self.row.push(self.delimiter.unwrap_or(b','));
+        self.text(text, true);
+    }
+
+    fn text(&mut self, text: &[u8], may_escape: bool) {
+        let is_special = |byte: &u8| b"\"\r\n,;\t|".contains(byte) || Some(*byte) == self.delimiter;
+        let is_quoted = (self.is_workbook && !text.is_empty()) || text.iter().any(is_special);
+        self.row.extend(is_quoted.then_some(b'"'));
+        if self.escapes && may_escape && is_formula(text) {
+            self.escaped += 1;
+            self.row.push(b'\'');
+        }
+        if is_quoted {
+            self.row.extend(text.iter().flat_map(|byte| std::iter::repeat_n(*byte, 1 + usize::from(*byte == b'"'))));
+            self.row.push(b'"');
+        } else {
+            self.row.extend_from_slice(text);
+        }
+    }
+}

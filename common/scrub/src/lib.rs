@@ -1,0 +1,149 @@
+//! Scrubbing: a lead file goes in, and its rows come out as a clean file and a blocked file, with a receipt.
+//!
+//! The command line and the router run this same code. They differ only in their [`Checker`] and in what they do with the [`Results`].
+//!
+//! ```text
+//! dnc_files::leads -> flow (batches, in order) -> checker (retries) -> sorter (decision, format) -> output, receipt
+//! ```
+//!
+//! Memory does not depend on the file's size: only a few batches are in flight.
+
+mod checker;
+mod decision;
+mod flow;
+mod format;
+mod html;
+mod output;
+mod preview;
+mod receipt;
+mod results;
+mod sorter;
+mod workbook;
+
+use std::fs::File;
+use std::io::{self, Seek};
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use dnc_core::failure::{Failure, Kind};
+use dnc_files::{ListFileError, SinkError};
+use jiff::Timestamp;
+use tokio_util::sync::CancellationToken;
+
+pub use self::checker::{CheckError, Checker};
+use self::flow::Flow;
+pub use self::preview::{Preview, TablePreview, preview};
+pub use self::receipt::{FileDigest, ListUsed, Receipt, RowCounts, TableSummary};
+pub use self::results::Results;
+
+/// What to do with a row that has a number that is not CLEAR.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Mode {
+    /// Write it to the blocked file.
+    #[default]
+    Split,
+    /// Keep it in the clean file with those cells emptied, if it also has a CLEAR number.
+    BlankBlocked,
+    /// Write all rows to one file, with added verdict columns.
+    Annotate,
+}
+
+/// One scrub.
+#[derive(Clone, Debug)]
+pub struct Scrub {
+    /// From [`new_id`]. It is the `call_id` of all its checks in the audit log.
+    pub id: String,
+    /// The input's file name.
+    pub file_name: String,
+    /// How to read the input.
+    pub reading: dnc_files::Options,
+    /// The outputs.
+    pub mode: Mode,
+    /// Do not escape formulas.
+    pub verbatim: bool,
+    /// The person or system that scrubs.
+    pub checked_by: String,
+    /// The brand that the calls are for; may be empty.
+    pub brand: String,
+    /// The campaign that the calls belong to; may be empty.
+    pub campaign: String,
+}
+
+/// Why a scrub has no results.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// The input is not a readable lead file.
+    #[error(transparent)]
+    Input(ListFileError),
+    /// The input is readable, but cannot be scrubbed as it is.
+    #[error("{0}")]
+    Unsuitable(String),
+    /// The numbers could not be checked.
+    #[error("cannot check the numbers: {0}")]
+    Check(#[from] CheckError),
+    /// The results could not be written.
+    #[error("cannot write the results: {0}")]
+    Output(io::Error),
+    /// The scrub was canceled.
+    #[error("the scrub was interrupted; run it again")]
+    Canceled,
+}
+
+/// A new scrub ID.
+pub fn new_id() -> String {
+    format!("scrub-{}", uuid::Uuid::now_v7())
+}
+
+impl Scrub {
+    /// Scrubs `input` into temporary files in `directory`. `progress` gets the bytes read.
+    ///
+    /// This blocks: call it on a blocking thread of a Tokio runtime.
+    pub fn run(
+        &self,
+        mut input: File,
+        directory: &Path,
+        checker: Arc<dyn Checker>,
+        cancel: &CancellationToken,
+        progress: &mut dyn FnMut(u64),
+    ) -> Result<Results, Error> {
+        let started_at = Timestamp::now();
+        let mut flow = Flow::new(self, directory, checker, cancel);
+        let notes = dnc_files::leads(&self.file_name, &mut input, &self.reading, &mut flow, progress)?;
+        let (files, tally) = flow.finish()?;
+        input.rewind()?;
+        let digest = FileDigest::of(&self.file_name, input)?;
+        Results::new(directory, files, |outputs| tally.receipt(self, started_at, digest, outputs, notes))
+    }
+}
+
+impl From<io::Error> for Error {
+    fn from(error: io::Error) -> Self {
+        Self::Output(error)
+    }
+}
+
+impl From<ListFileError> for Error {
+    fn from(error: ListFileError) -> Self {
+        let own = |error: SinkError| error.downcast::<Self>().map_err(ListFileError::Sink);
+        match error {
+            ListFileError::Sink(error) => own(error).map_or_else(Self::Input, |error| *error),
+            error => Self::Input(error),
+        }
+    }
+}
+
+impl Failure for Error {
+    fn kind(&self) -> Kind {
+        match self {
+            Self::Input(_) | Self::Unsuitable(_) => Kind::Invalid,
+            Self::Check(error) => error.kind,
+            Self::Output(_) | Self::Canceled => Kind::Unavailable,
+        }
+    }
+
+    fn retry_after(&self) -> Option<Duration> {
+        if let Self::Check(error) = self { error.retry_after } else { None }
+    }
+}

@@ -1,0 +1,84 @@
+//! One result file, in the form of the input: text with its encoding and line ending, or a workbook.
+
+use std::fs::File;
+use std::io::{self, BufWriter, Write};
+use std::path::Path;
+
+use dnc_files::{Encoding, LeadTable};
+use tempfile::NamedTempFile;
+
+use crate::Error;
+use crate::results::temporary;
+use crate::workbook::WorkbookWriter;
+
+const BUFFER_BYTES: usize = 256 << 10;
+
+/// A result file that is being written.
+pub struct Output {
+    name: String,
+    file: NamedTempFile,
+    writer: Writer,
+}
+
+enum Writer {
+    Text { out: BufWriter<File>, is_utf16: bool, line_end: &'static str },
+    Workbook(Box<WorkbookWriter>),
+}
+
+impl Output {
+    /// Creates `stem.csv` or `stem.xlsx`, for the first table of the input.
+    pub fn create(directory: &Path, stem: &str, table: &LeadTable) -> io::Result<Self> {
+        let file = temporary(directory)?;
+        if let Some(sheet) = &table.sheet {
+            let mut workbook = WorkbookWriter::new(directory)?;
+            workbook.sheet(sheet)?;
+            return Ok(Self { name: format!("{stem}.xlsx"), file, writer: Writer::Workbook(Box::new(workbook)) });
+        }
+        let (mut out, is_utf16) =
+            (BufWriter::with_capacity(BUFFER_BYTES, file.reopen()?), table.encoding == Encoding::Utf16);
+        if table.has_bom || is_utf16 {
+            write_text(&mut out, "\u{feff}".as_bytes(), is_utf16)?;
+        }
+        let line_end = if table.line_end.is_empty() { "\n" } else { table.line_end };
+        let mut output = Self { name: format!("{stem}.csv"), file, writer: Writer::Text { out, is_utf16, line_end } };
+        if let Some(delimiter) = table.delimiter.filter(|_| table.declares_delimiter) {
+            output.row(&[b"sep=".as_slice(), &[delimiter]].concat())?;
+        }
+        Ok(output)
+    }
+
+    /// Starts a further table. Only a workbook can have one.
+    pub fn next_table(&mut self, table: &LeadTable) -> Result<(), Error> {
+        match (&mut self.writer, &table.sheet) {
+            (Writer::Workbook(workbook), Some(sheet)) => Ok(workbook.sheet(sheet)?),
+            _ => Err(Error::Unsuitable("the archive contains several lead files; unpack it and scrub each one".into())),
+        }
+    }
+
+    /// Writes a row that has no line ending.
+    pub fn row(&mut self, row: &[u8]) -> io::Result<()> {
+        match &mut self.writer {
+            Writer::Text { out, is_utf16, line_end } => {
+                write_text(out, row, *is_utf16)?;
+                write_text(out, line_end.as_bytes(), *is_utf16)
+            }
+            Writer::Workbook(workbook) => workbook.row(row),
+        }
+    }
+
+    /// Completes the file, and returns it with its final name.
+    pub fn finish(mut self) -> io::Result<(String, NamedTempFile)> {
+        match self.writer {
+            Writer::Text { mut out, .. } => out.flush()?,
+            Writer::Workbook(workbook) => workbook.save(self.file.as_file_mut())?,
+        }
+        Ok((self.name, self.file))
+    }
+}
+
+fn write_text(out: &mut impl Write, text: &[u8], is_utf16: bool) -> io::Result<()> {
+    if !is_utf16 {
+        return out.write_all(text);
+    }
+    String::from_utf8_lossy(text).encode_utf16().try_for_each(|unit| out.write_all(&unit.to_le_bytes()))
+}

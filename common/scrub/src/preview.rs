@@ -1,0 +1,92 @@
+//! A dry run: how a lead file would be read. Nothing is checked.
+
+use std::fs::File;
+
+use dnc_files::{LeadRow, LeadSink, LeadTable, SinkError, text_of};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use crate::flow::is_dialable;
+use crate::format::{cells, names, unquoted};
+use crate::{Error, Scrub, TableSummary};
+
+const SAMPLE_ROWS: usize = 5;
+const SAMPLE_CELL_CHARS: usize = 64;
+
+/// How a lead file would be read.
+#[derive(Clone, Debug, Default, Serialize, ToSchema)]
+#[schema(as = ScrubPreview)]
+pub struct Preview {
+    /// The file's table, or the workbook's sheets.
+    pub tables: Vec<TablePreview>,
+    /// What would be skipped or assumed.
+    pub notes: Vec<String>,
+}
+
+/// One table of a lead file.
+#[derive(Clone, Debug, Default, Serialize, ToSchema)]
+#[schema(as = ScrubTablePreview)]
+pub struct TablePreview {
+    /// The sheet or file name.
+    pub name: String,
+    /// The column names.
+    pub columns: Vec<String>,
+    /// The columns whose numbers would be checked, as indexes into `columns`.
+    pub phone_columns: Vec<usize>,
+    /// The first 5 rows, with long cells shortened.
+    pub sample: Vec<Vec<String>>,
+    /// The count of rows.
+    pub rows: u64,
+    /// The count of numbers that would be checked.
+    pub numbers: u64,
+    /// The count of rows that are malformed or have an invalid number.
+    pub invalid_rows: u64,
+}
+
+#[derive(Default)]
+struct Collector {
+    preview: Preview,
+    delimiter: Option<u8>,
+}
+
+/// Reads the whole file. This blocks.
+pub fn preview(scrub: &Scrub, input: File) -> Result<Preview, Error> {
+    let mut collector = Collector::default();
+    let notes = dnc_files::leads(&scrub.file_name, input, &scrub.reading, &mut collector, &mut |_| {})?;
+    collector.preview.notes.extend(notes);
+    Ok(collector.preview)
+}
+
+impl LeadSink for Collector {
+    fn table(&mut self, table: LeadTable) -> Result<(), SinkError> {
+        self.delimiter = table.delimiter;
+        self.preview.tables.push(TablePreview {
+            name: TableSummary::of(&table).name,
+            columns: names(&table).iter().map(|name| shown(name)).collect(),
+            phone_columns: table.phone_columns,
+            ..TablePreview::default()
+        });
+        self.preview.notes.extend(table.notes);
+        Ok(())
+    }
+
+    fn row(&mut self, row: LeadRow<'_>) -> Result<(), SinkError> {
+        let table = self.preview.tables.last_mut().ok_or("a row came before its table")?;
+        if row.text.is_empty() && table.columns.len() > 1 {
+            return Ok(());
+        }
+        if table.sample.len() < SAMPLE_ROWS {
+            table.sample.push(cells(row.text, self.delimiter).iter().map(|cell| shown(&unquoted(cell))).collect());
+        }
+        let is_invalid =
+            |phone: &dnc_files::LeadPhone| phone.number.is_err() && is_dialable(&row, phone, self.delimiter);
+        table.rows += 1;
+        table.numbers += row.phones.iter().filter(|phone| row.bad.is_none() && phone.number.is_ok()).count() as u64;
+        table.invalid_rows += u64::from(row.bad.is_some() || row.phones.iter().any(is_invalid));
+        Ok(())
+    }
+}
+
+fn shown(cell: &[u8]) -> String {
+    text_of(cell).chars().take(SAMPLE_CELL_CHARS).map(|c| if c.is_control() { ' ' } else { c }).collect()
+}

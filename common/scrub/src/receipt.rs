@@ -1,0 +1,271 @@
+//! The receipt of a scrub, and the counting that leads to it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, Read};
+
+use dnc_files::LeadTable;
+use dnc_proto::v1::{self, PackedVerdict};
+use jiff::Timestamp;
+use serde::Serialize;
+use sha2::{Digest, Sha256};
+
+use crate::checker::Outcomes;
+use crate::decision::{Decision, Finding, Outcome, Verdict, is_blocked};
+use crate::{Mode, Scrub};
+
+/// What `valid_until` does not promise.
+const LIMITS: &str = "The results reflect the lists and opt-outs at the time of the scrub. Later opt-outs, list updates and revoked \
+    exemptions are not covered, and calling hours are not checked. Check each number again when you call it.";
+/// The most distinct causes of UNKNOWN, and the most notes, that are kept.
+const MAX_MESSAGES: usize = 100;
+
+/// The record of a scrub. It contains no phone number.
+#[derive(Clone, Debug, Serialize)]
+pub struct Receipt {
+    /// The `call_id` of the scrub's checks in the audit log.
+    pub scrub_id: String,
+    /// The tenant that the numbers were checked for; empty if no number was checked.
+    pub tenant: String,
+    /// The person or system that scrubbed.
+    pub checked_by: String,
+    /// The brand, if one was given.
+    pub brand: String,
+    /// The campaign, if one was given.
+    pub campaign: String,
+    /// How rows were sorted.
+    pub mode: Mode,
+    /// When the scrub started.
+    pub started_at: Timestamp,
+    /// When it finished.
+    pub finished_at: Timestamp,
+    /// When the first list or exemption that a clean row relies on expires. `None` if none does, or if a router did not say.
+    pub valid_until: Option<Timestamp>,
+    /// What the results do not cover.
+    pub limits: &'static str,
+    /// The lead file.
+    pub input: FileDigest,
+    /// The result files.
+    pub outputs: Vec<FileDigest>,
+    /// The tables of the input.
+    pub tables: Vec<TableSummary>,
+    /// Rows by result.
+    pub rows: RowCounts,
+    /// Blocked rows by reason. A row counts once, for its first reason.
+    pub blocked_by_reason: BTreeMap<String, u64>,
+    /// The numbers that were checked, including duplicates.
+    pub numbers_checked: u64,
+    /// The numbers among them that are UNKNOWN.
+    pub numbers_unknown: u64,
+    /// The most frequent cause of UNKNOWN, and how to fix it.
+    pub unknown_advice: Option<String>,
+    /// The numbers and invalid values that were removed from clean rows.
+    pub numbers_blanked: u64,
+    /// The cells that got an apostrophe so that a spreadsheet does not run them.
+    pub formulas_escaped: u64,
+    /// The list versions that numbers were checked against.
+    pub lists: Vec<ListUsed>,
+    /// What was skipped or assumed, and conditions of the verdicts such as waivers.
+    pub notes: Vec<String>,
+}
+
+/// A file's name, size and checksum.
+#[derive(Clone, Debug, Serialize)]
+pub struct FileDigest {
+    /// The file name.
+    pub name: String,
+    /// The size.
+    pub bytes: u64,
+    /// The SHA-256 in hexadecimal.
+    pub sha256: String,
+}
+
+/// A table of the input.
+#[derive(Clone, Debug, Serialize)]
+pub struct TableSummary {
+    /// The sheet or file name.
+    pub name: String,
+    /// The columns whose numbers were checked.
+    pub phone_columns: Vec<String>,
+}
+
+/// Counts of rows. `total` is `clean` plus `blocked`, and `blocked` is the sum of the other four.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[allow(missing_docs, reason = "the names say it")]
+pub struct RowCounts {
+    pub total: u64,
+    pub clean: u64,
+    pub blocked: u64,
+    pub listed: u64,
+    pub unknown: u64,
+    pub invalid: u64,
+    pub no_number: u64,
+}
+
+/// A list version.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub struct ListUsed {
+    /// The registry name.
+    pub registry: String,
+    /// The version.
+    pub version: u64,
+    /// The list's date. A version has several if its area codes were loaded on different days.
+    pub list_date: String,
+}
+
+/// The counts of a scrub in progress.
+#[derive(Default)]
+pub struct Tally {
+    tenant: String,
+    tables: Vec<TableSummary>,
+    rows: RowCounts,
+    blocked_by_reason: BTreeMap<String, u64>,
+    numbers_checked: u64,
+    numbers_unknown: u64,
+    numbers_blanked: u64,
+    pub formulas_escaped: u64,
+    /// In seconds since 1970.
+    valid_until: Option<i64>,
+    /// A router of release 0.2 responded, which does not report expiry times.
+    has_old_router: bool,
+    unknown_causes: BTreeMap<String, u64>,
+    lists: BTreeSet<ListUsed>,
+    notes: BTreeSet<String>,
+}
+
+impl FileDigest {
+    pub(crate) fn of(name: &str, mut file: impl Read) -> io::Result<Self> {
+        let (mut hash, mut bytes, mut buffer) = (Sha256::new(), 0, vec![0; 256 << 10]);
+        while let length @ 1.. = file.read(&mut buffer)? {
+            hash.update(&buffer[..length]);
+            bytes += length as u64;
+        }
+        let sha256 = hash.finalize().iter().map(|byte| format!("{byte:02x}")).collect();
+        Ok(Self { name: name.into(), bytes, sha256 })
+    }
+}
+
+impl TableSummary {
+    pub(crate) fn of(table: &LeadTable) -> Self {
+        let name = |column: &usize| table.names.get(*column).cloned().unwrap_or_else(|| "column 1".into());
+        let phone_columns = table.phone_columns.iter().map(name).collect();
+        Self { name: table.sheet.as_ref().unwrap_or(&table.file).clone(), phone_columns }
+    }
+}
+
+impl Tally {
+    pub fn add_table(&mut self, table: &LeadTable) {
+        self.tables.push(TableSummary::of(table));
+        self.notes.extend(table.notes.iter().cloned());
+    }
+
+    pub fn add_batch(&mut self, outcomes: &Outcomes) {
+        if outcomes.index.is_empty() {
+            return;
+        }
+        self.has_old_router |= outcomes.tenant.is_empty();
+        self.tenant = outcomes.tenant.clone().max(std::mem::take(&mut self.tenant));
+        self.numbers_checked += outcomes.index.len() as u64;
+        let mut counts = vec![0; outcomes.distinct.len()];
+        outcomes.index.iter().for_each(|index| counts[*index] += 1);
+        for (Outcome { verdict, answer, .. }, count) in outcomes.distinct.iter().zip(counts).filter(|it| it.1 > 0) {
+            for v1::Evidence { registry, version, list_date, .. } in answer.evidence.iter().filter(|it| it.version > 0)
+            {
+                self.lists.insert(ListUsed {
+                    registry: registry.clone(),
+                    version: *version,
+                    list_date: list_date.clone(),
+                });
+            }
+            self.notes.extend(answer.notes.iter().take(MAX_MESSAGES.saturating_sub(self.notes.len())).cloned());
+            if *verdict == Verdict::Unknown {
+                self.numbers_unknown += count;
+                let cause = advice(answer);
+                if self.unknown_causes.len() < MAX_MESSAGES || self.unknown_causes.contains_key(&cause) {
+                    *self.unknown_causes.entry(cause).or_default() += count;
+                }
+            }
+        }
+    }
+
+    /// Counts a row. `outcome` is its worst.
+    pub fn add_row(&mut self, decision: Decision, outcome: &Outcome, findings: &[Finding<'_>]) {
+        self.rows.total += 1;
+        if decision != Decision::Blocked {
+            self.rows.clean += 1;
+            for finding in findings {
+                if is_blocked(findings, finding.column) {
+                    self.numbers_blanked += 1;
+                } else if let Some(end) = finding.outcome.answer.valid_until {
+                    self.valid_until = Some(self.valid_until.map_or(end.seconds, |known| known.min(end.seconds)));
+                }
+            }
+            return;
+        }
+        self.rows.blocked += 1;
+        let first_reason = outcome.reason.split(' ').next().unwrap_or_default();
+        let (count, reason) = match outcome.verdict {
+            Verdict::Listed => (&mut self.rows.listed, first_reason),
+            Verdict::Unknown => (&mut self.rows.unknown, first_reason),
+            Verdict::Invalid => (&mut self.rows.invalid, "invalid"),
+            Verdict::NoNumber | Verdict::Clear => (&mut self.rows.no_number, "no_number"),
+        };
+        *count += 1;
+        match self.blocked_by_reason.get_mut(reason) {
+            Some(count) => *count += 1,
+            None => drop(self.blocked_by_reason.insert(reason.into(), 1)),
+        }
+    }
+
+    pub fn receipt(
+        mut self,
+        scrub: &Scrub,
+        started_at: Timestamp,
+        input: FileDigest,
+        outputs: Vec<FileDigest>,
+        notes: Vec<String>,
+    ) -> Receipt {
+        self.notes.extend(notes);
+        if self.has_old_router {
+            self.valid_until = None;
+            self.notes.insert("a router is too old to report when lists expire; see the list dates".into());
+        }
+        Receipt {
+            scrub_id: scrub.id.clone(),
+            tenant: self.tenant,
+            checked_by: scrub.checked_by.clone(),
+            brand: scrub.brand.clone(),
+            campaign: scrub.campaign.clone(),
+            mode: scrub.mode,
+            started_at,
+            finished_at: Timestamp::now(),
+            valid_until: self.valid_until.and_then(|seconds| Timestamp::from_second(seconds).ok()),
+            limits: LIMITS,
+            input,
+            outputs,
+            tables: self.tables,
+            rows: self.rows,
+            blocked_by_reason: self.blocked_by_reason,
+            numbers_checked: self.numbers_checked,
+            numbers_unknown: self.numbers_unknown,
+            unknown_advice: self.unknown_causes.into_iter().max_by_key(|(_, count)| *count).map(|(cause, _)| cause),
+            numbers_blanked: self.numbers_blanked,
+            formulas_escaped: self.formulas_escaped,
+            lists: self.lists.into_iter().collect(),
+            notes: self.notes.into_iter().collect(),
+        }
+    }
+}
+
+/// Why a number is UNKNOWN, and what to do.
+fn advice(answer: &v1::PackedAnswer) -> String {
+    match (answer.missing.first(), answer.verdict()) {
+        (Some(missing), _) => format!("{}; {}", missing.message, missing.remedy),
+        (None, PackedVerdict::Unavailable) => {
+            "a shard is unavailable; see `dnc cluster status`, then scrub again".into()
+        }
+        (None, PackedVerdict::Restored) => {
+            "the cluster was restored from a backup; re-enter the later opt-outs, then run `dnc backup confirm`".into()
+        }
+        (None, _) => "check one of these numbers with `dnc check` to see the cause".into(),
+    }
+}

@@ -1,0 +1,92 @@
+//! The finished files of a scrub. They have temporary names, and are deleted unless they are published.
+
+use std::fs::File;
+use std::io::{self, BufWriter, Seek, Write};
+use std::path::Path;
+
+use tempfile::NamedTempFile;
+use zip::write::SimpleFileOptions;
+use zip::{CompressionMethod, ZipWriter};
+
+use crate::{Error, FileDigest, Receipt, html};
+
+/// The files of a complete scrub.
+pub struct Results {
+    /// The content of `receipt.json`.
+    pub receipt: Receipt,
+    /// With their final names. `receipt.json` is last.
+    files: Vec<(String, NamedTempFile)>,
+}
+
+/// A hidden file that no one takes for a result, even if the process is killed. Only its owner can read it.
+pub fn temporary(directory: &Path) -> io::Result<NamedTempFile> {
+    tempfile::Builder::new().prefix(".scrub-").suffix(".part").tempfile_in(directory)
+}
+
+impl Results {
+    /// Every name that a result file can have, in the order in which to delete them.
+    pub const NAMES: [&str; 8] = [
+        "receipt.json",
+        "receipt.html",
+        "clean.csv",
+        "clean.xlsx",
+        "blocked.csv",
+        "blocked.xlsx",
+        "annotated.csv",
+        "annotated.xlsx",
+    ];
+
+    pub(crate) fn new(
+        directory: &Path,
+        mut files: Vec<(String, NamedTempFile)>,
+        receipt: impl FnOnce(Vec<FileDigest>) -> Receipt,
+    ) -> Result<Self, Error> {
+        let digests = files.iter().map(|(name, file)| FileDigest::of(name, file.reopen()?));
+        let receipt = receipt(digests.collect::<io::Result<_>>()?);
+        let json = serde_json::to_string_pretty(&receipt).map_err(io::Error::other)? + "\n";
+        for (name, text) in [("receipt.html", html::page(&receipt)), ("receipt.json", json)] {
+            let mut file = temporary(directory)?;
+            file.write_all(text.as_bytes())?;
+            files.push((name.into(), file));
+        }
+        Ok(Self { receipt, files })
+    }
+
+    /// Opens each file for reading, with its name.
+    pub fn open(&self) -> io::Result<Vec<(String, File)>> {
+        self.files.iter().map(|(name, file)| Ok((name.clone(), file.reopen()?))).collect()
+    }
+
+    /// Gives the files their names in `directory`, which is the one that the scrub ran in. No existing file is replaced.
+    ///
+    /// They get the directory's read and write permissions, so that a dialer that can list it can also read them.
+    pub fn publish(self, directory: &Path) -> io::Result<Receipt> {
+        use std::os::unix::fs::PermissionsExt;
+        let mode = directory.metadata()?.permissions().mode() & 0o664;
+        for (_, file) in &self.files {
+            // Some file systems have no permissions.
+            let _ = file.as_file().set_permissions(PermissionsExt::from_mode(mode));
+            file.as_file().sync_all()?;
+        }
+        for (name, file) in self.files {
+            file.persist_noclobber(directory.join(name))?;
+        }
+        Ok(self.receipt)
+    }
+
+    /// Packs the files into an unnamed zip file in `directory`, positioned at its start.
+    pub fn zip(self, directory: &Path) -> io::Result<File> {
+        let mut zip = ZipWriter::new(BufWriter::new(tempfile::tempfile_in(directory)?));
+        for (name, mut file) in self.open()? {
+            let options = SimpleFileOptions::default()
+                .compression_method(CompressionMethod::Deflated)
+                .compression_level(Some(1))
+                .large_file(file.metadata()?.len() >= u64::from(u32::MAX / 2));
+            zip.start_file(name, options)?;
+            io::copy(&mut file, &mut zip)?;
+        }
+        let mut file = zip.finish()?.into_inner()?;
+        file.rewind()?;
+        Ok(file)
+    }
+}

@@ -1,0 +1,141 @@
+//! Writes each checked row to the file where it belongs, with the added columns.
+
+use std::path::Path;
+
+use dnc_files::{LeadTable, LineError, text_of};
+use tempfile::NamedTempFile;
+
+use crate::decision::{Decision, Finding, Outcome, Verdict, decide, is_blocked, worst};
+use crate::format::{self, Edit, Formatter};
+use crate::output::Output;
+use crate::receipt::Tally;
+use crate::{Error, Mode, Scrub};
+
+/// The columns that are added to the blocked file.
+const BLOCKED_COLUMNS: [&str; 5] = ["dnc_verdict", "dnc_reason", "dnc_number", "dnc_column", "dnc_line"];
+/// The columns that are added to the annotated file, for the row and for each phone column.
+const VERDICT_COLUMNS: [&str; 2] = ["dnc_verdict", "dnc_reason"];
+
+/// A row with the outcomes of its numbers.
+pub struct CheckedRow<'a> {
+    pub line: u64,
+    pub text: &'a [u8],
+    /// If set, there are no findings.
+    pub bad: Option<LineError>,
+    pub findings: &'a [Finding<'a>],
+}
+
+/// The result files of a scrub.
+pub struct Sorter<'a> {
+    scrub: &'a Scrub,
+    directory: &'a Path,
+    /// The annotated file, or the clean and the blocked file.
+    outputs: Vec<Output>,
+    formatter: Formatter,
+    names: Vec<Vec<u8>>,
+    phone_columns: Vec<usize>,
+    pub tally: Tally,
+}
+
+impl<'a> Sorter<'a> {
+    pub fn new(scrub: &'a Scrub, directory: &'a Path) -> Self {
+        let (formatter, tally) = (Formatter::new(&LeadTable::default(), true), Tally::default());
+        Self { scrub, directory, outputs: Vec::new(), formatter, names: Vec::new(), phone_columns: Vec::new(), tally }
+    }
+
+    /// Starts a table, and writes its headers.
+    pub fn table(&mut self, table: &LeadTable) -> Result<(), Error> {
+        let is_annotated = self.scrub.mode == Mode::Annotate;
+        if self.outputs.is_empty() {
+            let stems: &[&str] = if is_annotated { &["annotated"] } else { &["clean", "blocked"] };
+            let create = |stem: &&str| Output::create(self.directory, stem, table);
+            self.outputs = stems.iter().map(create).collect::<Result<_, _>>()?;
+        } else {
+            self.outputs.iter_mut().try_for_each(|output| output.next_table(table))?;
+        }
+        self.tally.add_table(table);
+        // Only workbooks have several tables, and none of their cells is escaped, so no count is lost here.
+        self.formatter = Formatter::new(table, self.scrub.verbatim);
+        (self.names, self.phone_columns) = (format::names(table), table.phone_columns.clone());
+
+        let added: Vec<Vec<u8>> =
+            if is_annotated { self.annotation_columns()? } else { BLOCKED_COLUMNS.map(Vec::from).into() };
+        if let Some(header) = table.header.as_ref().filter(|_| !is_annotated) {
+            self.formatter.copy(header, false, |_| Edit::Escape);
+            self.outputs[0].row(&self.formatter.row)?;
+        }
+        // The added columns need names, even if the input has none.
+        let header = table.header.clone().unwrap_or_else(|| self.names.join(&table.delimiter.unwrap_or(b',')));
+        self.formatter.copy(&header, true, |_| Edit::Escape);
+        added.iter().for_each(|name| self.formatter.add(name));
+        Ok(self.outputs[usize::from(!is_annotated)].row(&self.formatter.row)?)
+    }
+
+    fn annotation_columns(&self) -> Result<Vec<Vec<u8>>, Error> {
+        // A program would read the first column of this name, which has the old verdicts.
+        if let Some(old) = self.names.iter().find(|name| name.ends_with(VERDICT_COLUMNS[0].as_bytes())) {
+            let old = text_of(old);
+            return Err(Error::Unsuitable(format!("the column `{old}` is from an earlier scrub; delete it first")));
+        }
+        let prefixes = self.phone_columns.iter().map(|column| [&self.names[*column], b"_".as_slice()].concat());
+        let columns = |prefix: Vec<u8>| VERDICT_COLUMNS.map(|name| [&prefix, name.as_bytes()].concat());
+        Ok([Vec::new()].into_iter().chain(prefixes).flat_map(columns).collect())
+    }
+
+    pub fn row(&mut self, row: &CheckedRow<'_>) -> Result<(), Error> {
+        let CheckedRow { text, findings, .. } = *row;
+        let is_annotated = self.scrub.mode == Mode::Annotate;
+        // An empty line is a row only in a table of one column.
+        if text.is_empty() && self.names.len() > 1 {
+            return Ok(if is_annotated { self.outputs[0].row(b"") } else { Ok(()) }?);
+        }
+        let (decision, cause) = (decide(findings, self.scrub.mode), worst(findings));
+        let unchecked = match row.bad {
+            _ if cause.is_some() => None,
+            Some(why) => Some(Outcome::without_check(Verdict::Invalid, why.to_string())),
+            None => Some(Outcome::without_check(Verdict::NoNumber, String::new())),
+        };
+        let outcome = cause.map(|it| it.outcome).or(unchecked.as_ref()).expect("one of them is set");
+        self.tally.add_row(decision, outcome, findings);
+
+        let is_clean_file = !is_annotated && decision != Decision::Blocked;
+        let is_unsplit = matches!(row.bad, Some(LineError::OpenQuote | LineError::CarriageReturn));
+        if is_unsplit || (row.bad.is_some() && self.formatter.overflows(text)) {
+            self.formatter.copy_malformed(text);
+        } else {
+            self.formatter.copy(text, !is_clean_file, |column| match decision {
+                Decision::Blanked if is_blocked(findings, column) => Edit::Empty,
+                _ if findings.iter().any(|it| it.column == column && it.number.is_some()) => Edit::Keep,
+                _ => Edit::Escape,
+            });
+        }
+        if !is_clean_file {
+            self.add_verdict(Some(outcome));
+            if is_annotated {
+                for at in 0..self.phone_columns.len() {
+                    let of_column = findings.iter().filter(|it| it.column == self.phone_columns[at]);
+                    self.add_verdict(worst(of_column).map(|it| it.outcome).or(row.bad.and(Some(outcome))));
+                }
+            } else {
+                self.formatter
+                    .add(cause.and_then(|it| it.number).map_or(String::new(), |it| it.to_string()).as_bytes());
+                self.formatter.add(cause.map_or(b"", |it| &self.names[it.column]));
+                self.formatter.add(row.line.to_string().as_bytes());
+            }
+        }
+        Ok(self.outputs[usize::from(!is_annotated && !is_clean_file)].row(&self.formatter.row)?)
+    }
+
+    fn add_verdict(&mut self, outcome: Option<&Outcome>) {
+        self.formatter.add(outcome.map_or("", |outcome| outcome.verdict.as_str()).as_bytes());
+        self.formatter.add(outcome.map_or("", |outcome| &outcome.reason).as_bytes());
+    }
+
+    pub fn finish(mut self) -> Result<(Vec<(String, NamedTempFile)>, Tally), Error> {
+        if self.outputs.is_empty() {
+            return Err(Error::Unsuitable("the file has no table with phone numbers".into()));
+        }
+        self.tally.formulas_escaped = self.formatter.escaped;
+        Ok((self.outputs.into_iter().map(Output::finish).collect::<Result<_, _>>()?, self.tally))
+    }
+}

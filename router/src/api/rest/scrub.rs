@@ -1,0 +1,123 @@
+//! `POST /api/v1/dnc/scrub`: a lead file in the body, a zip of the results in the response.
+
+use axum::Json;
+use axum::body::Body;
+use axum::http::{HeaderMap, header};
+use axum::response::{IntoResponse, Response};
+use dnc_proto::v1;
+use dnc_scrub::{Preview, Results};
+use futures::{StreamExt, TryStreamExt};
+use serde::Deserialize;
+use tokio_util::io::ReaderStream;
+use utoipa::IntoParams;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::openapi::TenantHeader;
+use super::problem::{Problem, parameter_problem};
+use super::read::Params;
+use crate::api::operations::Call;
+use crate::api::scrub::{Finished, Upload, UploadError};
+use crate::api::state::State;
+
+const CHUNK_BYTES: usize = 256 << 10;
+
+pub fn routes() -> OpenApiRouter<State> {
+    OpenApiRouter::new().routes(routes!(scrub))
+}
+
+/// Parameters of a scrub.
+#[derive(Default, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(default, deny_unknown_fields)]
+pub struct ScrubParams {
+    /// The file's name, for the receipt.
+    #[param(required = false, max_length = 255)]
+    file_name: String,
+    /// The phone columns, as names or positions separated by commas. By default, they are detected.
+    #[param(required = false, max_length = 256)]
+    csv_column: String,
+    /// The country code of numbers that have none (default: 1).
+    #[param(required = false, maximum = 999)]
+    default_country: u32,
+    /// Keeps a row that has a CLEAR number, and empties its other numbers.
+    #[param(required = false)]
+    blank_blocked: bool,
+    /// Returns one file with added verdict columns, instead of a clean and a blocked file.
+    #[param(required = false)]
+    annotate: bool,
+    /// Does not escape cells that a spreadsheet would run as formulas.
+    #[param(required = false)]
+    verbatim: bool,
+    /// The person or system that scrubs, for the receipt and the audit log.
+    #[param(required = false, max_length = 128)]
+    checked_by: String,
+    /// The brand that the calls are for. Opt-outs that are limited to another brand do not apply.
+    #[param(required = false, max_length = 128)]
+    brand: String,
+    /// The campaign that the calls belong to. Opt-outs that are limited to another campaign do not apply.
+    #[param(required = false, max_length = 128)]
+    campaign: String,
+    /// Checks nothing, and returns how the file would be read.
+    #[param(required = false)]
+    dry_run: bool,
+}
+
+/// Scrubs a lead file.
+///
+/// The body is the file: CSV or other delimited text, an Excel workbook, or one of these compressed. The response is a zip
+/// with the clean rows, the blocked rows and a receipt. It starts only when the whole file has been checked.
+#[utoipa::path(
+    post,
+    path = "/api/v1/dnc/scrub",
+    operation_id = "scrub_leads",
+    tag = "check",
+    params(ScrubParams, TenantHeader),
+    request_body(content((Vec<u8> = "application/octet-stream"))),
+    responses(
+        (status = 200, description = "The results, or the preview of a dry run.", content(
+            (Vec<u8> = "application/zip"),
+            (Preview = "application/json"),
+        )),
+    )
+)]
+pub async fn scrub(
+    call: Call,
+    Params(params): Params<ScrubParams>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Response, Problem> {
+    if headers.get(header::CONTENT_TYPE).is_some_and(|it| it.as_bytes().to_ascii_lowercase().starts_with(b"multipart/"))
+    {
+        return Err(Problem::malformed("send the file itself as the body, not a form: curl --data-binary @leads.csv"));
+    }
+    let ScrubParams { file_name, csv_column, default_country, blank_blocked, annotate, verbatim, .. } = params;
+    let ScrubParams { checked_by, brand, campaign, dry_run, .. } = params;
+    let header = v1::ScrubHeader {
+        file_name,
+        csv_column,
+        default_country,
+        blank_blocked,
+        annotate,
+        verbatim,
+        checked_by,
+        brand,
+        campaign,
+    };
+    let chunks = body.into_data_stream().map_err(|_| UploadError::Interrupted.into());
+    let upload = Upload::receive(&call, header, chunks).await.map_err(parameter_problem)?;
+    if dry_run {
+        return Ok(Json(upload.preview().await.map_err(parameter_problem)?).into_response());
+    }
+    let Finished { output, slot } = upload.scrub(|_| {}, Results::zip).await.map_err(parameter_problem)?;
+    let length = output.metadata().map_err(|why| Problem::of(&UploadError::Spool(why)))?.len();
+    let chunks = ReaderStream::with_capacity(tokio::fs::File::from_std(output), CHUNK_BYTES).inspect(move |_| {
+        let _held = &slot;
+    });
+    let headers = [
+        (header::CONTENT_TYPE, "application/zip".to_owned()),
+        (header::CONTENT_LENGTH, length.to_string()),
+        (header::CONTENT_DISPOSITION, "attachment; filename=\"scrub.zip\"".to_owned()),
+    ];
+    Ok((headers, Body::from_stream(chunks)).into_response())
+}

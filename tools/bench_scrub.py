@@ -1,0 +1,111 @@
+"""Compares `dnc scrub` with DuckDB on the same lead file and list, and writes the result into a page.
+
+Usage: bench_scrub.py DNC PAGE [ROWS]
+"""
+
+import os
+import random
+import re
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from datetime import UTC, datetime
+from pathlib import Path
+
+AREAS = (201, 202, 203, 205, 206)
+LISTED = 10_000_000
+ROUNDS = 5
+HEADER = "lead_id,first_name,last_name,address,city,state,zip,email,phone,source,created,score\n"
+# A process of its own, like the scrub. It prints the time without Python's start and the loading of the list.
+DUCKDB = """
+import duckdb, time
+db = duckdb.connect("list.db", read_only=True)
+db.execute("SET enable_progress_bar = false")
+db.execute("SELECT sum(number) FROM listed").fetchall()
+started = time.monotonic()
+db.execute('''COPY (SELECT leads.* FROM read_csv('leads.csv', all_varchar = true) leads
+    ANTI JOIN listed ON replace(leads.phone, '-', '')::BIGINT = listed.number) TO 'duckdb.csv' ''')
+print(time.monotonic() - started)
+"""
+LOAD = """
+import duckdb
+duckdb.connect("list.db").execute("CREATE TABLE listed AS SELECT column0::BIGINT AS number FROM read_csv('list.txt', header = false)")
+"""
+
+
+def number(index: int) -> str:
+    """The index-th of twice as many numbers as are listed. Exchanges 212 to 710 without N11."""
+    area, rest = AREAS[index % len(AREAS)], index // len(AREAS)
+    exchange = 212 + rest // 10_000
+    return f"{area}{exchange + (exchange - 212) // 99}{rest % 10_000:04}"
+
+
+def write_inputs(rows: int) -> None:
+    chance = random.Random(1)
+    with open("list.txt", "w") as out:
+        out.writelines(number(2 * index + chance.randrange(2)) + "\n" for index in range(LISTED))
+    with open("leads.csv", "w") as out:
+        out.write(HEADER)
+        for row in range(rows):
+            digits = number(chance.randrange(2 * LISTED))
+            phone = f"{digits[:3]}-{digits[3:6]}-{digits[6:]}"
+            address = f'"{row % 999} Main St, Apt {row % 40}",Newark,NJ,07{row % 1000:03}'
+            out.write(f"L{row},First{row % 977},Last{row % 9973},{address},lead{row}@example.com,{phone},web,2026-11-09,{row % 100}\n")
+
+
+def scrub(dnc: str) -> tuple[float, int]:
+    """Seconds and peak memory in MB."""
+    started = time.monotonic()
+    process = subprocess.Popen([dnc, "scrub", "leads.csv", "--out", "out", "--overwrite"], stdout=subprocess.DEVNULL)
+    _, status, usage = os.wait4(process.pid, 0)
+    if status != 0:
+        sys.exit("the scrub failed, or some numbers were UNKNOWN")
+    return time.monotonic() - started, usage.ru_maxrss // 1000
+
+
+def lines(name: str) -> list[bytes]:
+    return sorted(Path(name).read_bytes().splitlines())
+
+
+def measure(dnc: str, rows: int) -> str:
+    today = datetime.now(UTC).date().isoformat()
+    subprocess.run([dnc, "import", "list.txt", "--list-date", today, "--covers", ",".join(map(str, AREAS))], check=True)
+    subprocess.run([sys.executable, "-c", LOAD], check=True)
+    ours, theirs = [], []
+    for _ in range(ROUNDS):
+        ours.append(scrub(dnc))
+        # DuckDB should not share the cores with the archiving of the scrub's audit records.
+        subprocess.run([dnc, "audit", "close"], check=True, stdout=subprocess.DEVNULL)
+        theirs.append(float(subprocess.check_output([sys.executable, "-c", DUCKDB])))
+    if lines("out/clean.csv") != lines("duckdb.csv"):
+        sys.exit("the clean file differs from DuckDB's")
+    ratio = statistics.median(seconds / other for (seconds, _), other in zip(ours, theirs, strict=True))
+    seconds, memory = statistics.median(seconds for seconds, _ in ours), max(memory for _, memory in ours)
+    return (
+        "| rows | `dnc scrub` | DuckDB | ratio | peak memory of `dnc scrub` |\n| --- | --- | --- | --- | --- |\n"
+        f"| {rows:,} | {seconds:.2f} s | {statistics.median(theirs):.2f} s | {ratio:.2f} | {memory} MB |\n"
+    )
+
+
+def main() -> None:
+    dnc, page = str(Path(sys.argv[1]).resolve()), Path(sys.argv[2]).resolve()
+    rows = int(sys.argv[3]) if len(sys.argv) > 3 else 1_000_000
+    with tempfile.TemporaryDirectory() as directory:
+        os.chdir(directory)
+        write_inputs(rows)
+        ports = ["--grpc-listen", "127.0.0.1:0", "--http-listen", "127.0.0.1:0"]
+        with subprocess.Popen([dnc, "dev", "--data-dir", "data", *ports], stdout=subprocess.PIPE, text=True) as cluster:
+            try:
+                found = (re.search(r"gRPC +(http\S+)", line) for line in cluster.stdout or ())
+                os.environ["DNC_ROUTER"] = next(match for match in found if match)[1]
+                table = measure(dnc, rows)
+            finally:
+                cluster.terminate()
+    print(table)
+    page.write_text(re.sub(r"(?s)(<!-- scrub -->\n).*(<!-- /scrub -->)", rf"\1\n{table}\n\2", page.read_text()))
+
+
+if __name__ == "__main__":
+    main()
