@@ -43,7 +43,9 @@ export async function request(route, options, read) {
   const deadline = AbortSignal.timeout(seconds * 1000);
   try {
     const ends = AbortSignal.any(signal ? [signal, deadline] : [deadline]);
-    const answer = await fetch(url, { method, headers, body, signal: ends, cache: 'no-store', redirect: 'error' });
+    const answer = await (options.progress
+      ? upload(method, url, headers, /** @type {Blob} */ (body), ends, options.progress)
+      : fetch(url, { method, headers, body, signal: ends, cache: 'no-store', redirect: 'error' }));
     if (answer.status === 401 && key === session.key) session.refused();
     if (!answer.ok) throw await refusal(answer);
     const value = await read(answer);
@@ -63,6 +65,27 @@ export async function request(route, options, read) {
  * @param {R} route @param {RequestOptions} options @returns {Promise<Api.Answers[R]>}
  */
 export const call = (route, options = {}) => request(route, options, (answer) => answer.json());
+
+/**
+ * Sends a file and reports the progress, which fetch cannot do. The response has no headers.
+ * @param {string} method @param {URL} url @param {Headers} headers @param {Blob} body @param {AbortSignal} signal
+ * @param {(fraction: number) => void} progress @returns {Promise<Response>}
+ */
+function upload(method, url, headers, body, signal, progress) {
+  return new Promise((resolve, reject) => {
+    signal.throwIfAborted();
+    const xhr = new XMLHttpRequest();
+    xhr.open(method, url);
+    headers.forEach((value, name) => xhr.setRequestHeader(name, value));
+    xhr.responseType = 'blob';
+    xhr.upload.onprogress = ({ loaded, total }) => progress(loaded / (total || 1));
+    xhr.upload.onload = () => progress(1);
+    xhr.onload = () => resolve(new Response(xhr.response?.size ? xhr.response : null, { status: xhr.status }));
+    xhr.onerror = xhr.onabort = reject;
+    signal.addEventListener('abort', () => xhr.abort());
+    xhr.send(body);
+  });
+}
 
 /** @param {Response} answer */
 async function refusal(answer) {

@@ -9,6 +9,7 @@ import lists from './pages/lists/index.js';
 import live from './pages/live/index.js';
 import optOuts from './pages/opt-outs/index.js';
 import proof from './pages/proof/index.js';
+import scrub from './pages/scrub/index.js';
 import signIn from './pages/sign-in.js';
 import { remember, session } from './session.js';
 import { button, html, options, render } from './ui.js';
@@ -16,6 +17,7 @@ import { button, html, options, render } from './ui.js';
 /** @type {[address: string, title: string, open: (page: Page) => () => unknown][]} */
 const PAGES = [
   ['#/', 'May I call?', check],
+  ['#/scrub', 'Scrub', scrub],
   ['#/lists', 'Lists', lists],
   ['#/opt-outs', 'Opt-outs', optOuts],
   ['#/cluster', 'Cluster', cluster],

@@ -11,12 +11,13 @@ function cell(value) {
 export const writeCsv = (rows) => rows.map((row) => `${row.map(cell).join()}\n`).join('');
 
 /** The rows of a text (RFC 4180). A quote that is not closed is text, so it hides no row. @param {string} text */
-export function readCsv(text) {
+export function readCsv(text, delimiter = ',') {
   /** @type {string[][]} */
   const rows = [[]];
-  for (const [, quoted, plain, end] of text.matchAll(/(?:"((?:[^"]|"")*)"|([^,\r\n]*))(,|\r\n?|\n|$)/g)) {
+  const field = new RegExp(`(?:"((?:[^"]|"")*)"|([^${delimiter}\r\n]*))([${delimiter}]|\r\n?|\n|$)`, 'g');
+  for (const [, quoted, plain, end] of text.matchAll(field)) {
     rows[rows.length - 1].push(quoted?.replaceAll('""', '"') ?? plain);
-    if (end !== ',') rows.push([]);
+    if (end !== delimiter) rows.push([]);
   }
   return rows.filter((row) => row.some((value) => value.trim()));
 }

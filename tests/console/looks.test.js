@@ -80,6 +80,28 @@ looks('a table of verdicts', '', 'check-many', (tab) =>
   checkInTime(tab, '201-555-0150, 201-555-0100, 206-555-0100, 555-0100'),
 );
 
+looks('the scrub page', '#/scrub', 'scrub', async (tab) => {
+  const leads = [
+    'Name,Phone,Mobile,ZIP',
+    'Ada Example,201-555-0150,201-555-0151,07030',
+    'Bo Example,201-555-0152,202-555-0110,07302',
+    'Cy Example,212-555-0142,,10001',
+    'Di Example,206-555-0100,,98101',
+  ];
+  await drop(tab, 'leads.csv', leads.join('\n'));
+  await rowOf(tab, 'First rows of leads.csv', 'Ada').waitFor();
+  await press(tab, 'Scrub');
+  await sees(tab, 'Download clean.csv');
+});
+
+looks('a scrub in progress', '#/scrub', '', async (tab) => {
+  await drop(tab, 'leads.csv', 'Name,Phone\nAda Example,201-555-0150\n');
+  await rowOf(tab, 'First rows of leads.csv', 'Ada').waitFor();
+  await tab.route('**/dnc/scrub?*', () => {});
+  await press(tab, 'Scrub');
+  await tab.getByRole('progressbar').waitFor();
+});
+
 looks('the page of lists', '#/lists', 'lists', async (tab) => {
   await fill(tab, { 'List date': day(), 'Area codes covered': '201' });
   await drop(tab, 'area-201.txt', [...numbers(22, ['201']), '201555O199'].join('\n'));

@@ -184,6 +184,34 @@ test(
   },
 );
 
+test(
+  'an opt-out file that would be misread is rejected, and its columns are named',
+  '#/opt-outs',
+  async (tab, cluster) => {
+    await fill(tab, { 'Reason for all numbers': 'web form', 'Imported by': 'crm' });
+    const notText = /not UTF-8 text/;
+    for (const [content, message] of [
+      ['phone_number,other\n2015550135,(201) 555-0136\n', /column "other" also contains phone numbers/],
+      [Buffer.from('PK\x03\x04\x14\0\0\0\n2015550135\n'), notText],
+      ['phone_number;Cell\n2015550135;2015550136\n', /column "Cell" also contains/],
+      [Buffer.from('2015550135\n', 'utf16le'), notText],
+      ['2015550135,2015550136\n', /column 2 also contains/],
+      [Buffer.from('name,phone_number\nRené,2015550135\n', 'latin1'), notText],
+      ['phone_number,Do Not Call,opt_in,Status\n2015550135,N,Y,active\n', /"Do Not Call".*"opt_in".*"Status"/],
+    ]) {
+      const file = { name: 'opt-outs.csv', mimeType: 'text/csv', buffer: Buffer.from(content) };
+      await tab.locator('.drop input').setInputFiles(file);
+      await press(tab, 'Import');
+      assert.match(await tab.locator('.note.bad', { hasText: message }).innerText(), /dnc suppress bulk-add/);
+    }
+    assert.equal(await cluster.verdict('2015550135'), 'CLEAR');
+
+    await drop(tab, 'fine.csv', 'name,phone_number,date,zip\nRené,2015550135,2026-03-01 10:00:00,07030-1234\n');
+    await press(tab, 'Import');
+    await sees(tab, 'Added: 1.');
+  },
+);
+
 test('a healthy cluster shows its nodes, processes and shards', '#/cluster', async (tab) => {
   await sees(tab, 'Healthy');
   await rowOf(tab, 'Nodes', 'zone-1', 'serving').waitFor();

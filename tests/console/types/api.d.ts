@@ -23,6 +23,7 @@ declare namespace Api {
     'POST /api/v1/dnc/registries/{id}/rollback': Activated;
     'POST /api/v1/dnc/registries/{id}/sync': StartedSync;
     'POST /api/v1/dnc/registries/{id}/versions/{version}/activate': Activated;
+    'POST /api/v1/dnc/scrub': ScrubPreview;
     'POST /api/v1/dnc/suppression': AddedSuppression;
     'POST /api/v1/dnc/suppression/bulk': BulkOutcome;
     'POST /api/v1/dnc/suppression/import': ImportedSuppressions;
@@ -209,6 +210,10 @@ declare namespace Api {
     registry: string;
     status: string;
     sync_id?: string | null;
+  }
+  interface ScrubPreview {
+    notes: Array<string>;
+    tables: Array<ScrubTablePreview>;
   }
   interface AddedSuppression {
     exemptions_ended: number;
@@ -524,6 +529,15 @@ declare namespace Api {
     name: string;
     rows: Array<PreviewRow>;
     whole: boolean;
+  }
+  interface ScrubTablePreview {
+    columns: Array<string>;
+    invalid_rows: number;
+    name: string;
+    numbers: number;
+    phone_columns: Array<number>;
+    rows: number;
+    sample: Array<Array<string>>;
   }
   interface ItemOutcome {
     error?: string | null;

@@ -40,6 +40,25 @@ interface RequestOptions {
   readOnly?: boolean;
   /** The route takes an Idempotency-Key. */
   idempotent?: boolean;
+  /** Receives the fraction of `body`, a file, that has been sent. */
+  progress?: (fraction: number) => void;
+}
+
+/** The fields of receipt.json that the console shows. The file is inside a zip, so OpenAPI does not describe it. */
+interface ScrubReceipt {
+  scrub_id: string;
+  mode: 'split' | 'blank_blocked' | 'annotate';
+  valid_until: string | null;
+  limits: string;
+  input: { name: string };
+  tables: { phone_columns: string[] }[];
+  rows: { total: number; clean: number; blocked: number };
+  blocked_by_reason: Record<string, number>;
+  numbers_unknown: number;
+  unknown_advice: string | null;
+  numbers_blanked: number;
+  formulas_escaped: number;
+  notes: string[];
 }
 
 interface CloudEvent {

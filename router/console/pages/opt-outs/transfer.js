@@ -5,6 +5,7 @@ import { readCsv } from '../../csv.js';
 import { download, dropZone } from '../../files.js';
 import { count, day, some } from '../../format.js';
 import { button, field, form, note, outcome, submit, table } from '../../ui.js';
+import { hasPhone, requireOneColumn, requireText } from './guard.js';
 
 const MOST_NUMBERS = 5000;
 
@@ -40,9 +41,13 @@ async function importNumbers(file, fields) {
     `The limit is ${count(MOST_NUMBERS)} numbers or 5 MB. For more, use dnc suppress bulk-add.`,
   );
   if (file.size > 5e6) throw tooMany;
-  const rows = readCsv(await file.text());
+  const text = await file.text();
+  const [head] = text.trimStart().split(/[\r\n]/, 1);
+  const delimiter = [...',;\t|'].reduce((best, it) => (head.split(it).length > head.split(best).length ? it : best));
+  const rows = readCsv(text, delimiter);
   const column = rows[0]?.findIndex((name) => name.trim().toLowerCase() === 'phone_number') ?? -1;
-  const numbers = column < 0 ? rows.map(String) : rows.slice(1).map((row) => row[column] ?? '');
+  requireOneColumn(rows, column < 0 ? (rows.find((row) => row.some(hasPhone))?.findIndex(hasPhone) ?? 0) : column);
+  const numbers = column < 0 ? rows.map((row) => row.join(delimiter)) : rows.slice(1).map((row) => row[column] ?? '');
   if (numbers.length > MOST_NUMBERS) throw tooMany;
   const items = numbers.map((phone_number) => ({ phone_number, reason: fields.reason, added_by: fields.added_by }));
   const it = await call('POST /api/v1/dnc/suppression/bulk', {
@@ -65,6 +70,7 @@ export default function transfer(page, changed) {
   const importing = page.task(async (_, /** @type {Fields} */ fields) => {
     if (files.length !== 1) throw new Failure('Choose one file.');
     const [file] = files;
+    await requireText(file);
     const [head] = (await file.slice(0, 4096).text()).split('\n');
     const type = head.startsWith('{') ? 'application/x-ndjson' : 'text/csv';
     return (head.includes('suppression_id') ? importEntries(file, type) : importNumbers(file, fields)).finally(changed);

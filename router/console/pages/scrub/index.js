@@ -1,0 +1,183 @@
+// Scrubbing a lead file. Results are shown only next to the file and options that produced them.
+
+import { call, Failure, request } from '../../api.js';
+import { dropZone, save } from '../../files.js';
+import { some } from '../../format.js';
+import { button, card, field, form, hint, html, note, outcome, row, select, shown, submit, table } from '../../ui.js';
+import { members, unpack } from '../../zip.js';
+import { summary } from './summary.js';
+
+const ROUTE = 'POST /api/v1/dnc/scrub';
+
+/** @type {Choice[]} */
+const MODES = [
+  ['split', 'Block the whole row'],
+  ['blank_blocked', 'Blank blocked numbers'],
+  ['annotate', 'Add verdict columns'],
+];
+
+/** @param {Page} page */
+export default function scrub(page) {
+  /** @type {File[]} */
+  let files = [];
+  /** The phone columns as typed. Undefined unless the file was unreadable. @type {string | undefined} */
+  let typed;
+  /** The indexes of the phone columns. Undefined until the user changes the preview's. @type {number[] | undefined} */
+  let chosen;
+  /** The fraction of the current upload that has been sent. */
+  let sent = 0;
+  let canceled = false;
+
+  /** @param {AbortSignal} signal @param {Query} query @returns {RequestOptions} */
+  function upload(signal, query) {
+    sent = 0;
+    return {
+      body: files[0],
+      headers: { 'content-type': 'application/octet-stream' },
+      query: { file_name: files[0].name, csv_column: chosen?.map((at) => at + 1).join() ?? typed, ...query },
+      signal,
+      seconds: 3600,
+      readOnly: true,
+      progress(fraction) {
+        sent = fraction;
+        page.draw();
+      },
+    };
+  }
+
+  const preview = page.task(async (signal) => {
+    if (files.length !== 1) throw new Failure('Choose one file.');
+    return call(ROUTE, upload(signal, { dry_run: true })).catch((error) => {
+      if (!signal.aborted) typed ??= '';
+      throw error;
+    });
+  });
+  const results = page.task(async (signal, /** @type {Fields} */ { brand, campaign, mode }) => {
+    if (!preview.value) throw new Failure('Choose a lead file, and review its columns first.');
+    if (chosen?.length === 0) throw new Failure('Select at least one phone column.');
+    const query = { brand, campaign, checked_by: 'console', [mode]: mode !== 'split' };
+    const zip = await request(ROUTE, upload(signal, query), (response) => response.blob());
+    const contents = await members(zip);
+    const json = contents.find(({ name }) => name === 'receipt.json');
+    /** @type {ScrubReceipt} */
+    const receipt = JSON.parse(await (await unpack(zip, json)).text());
+    return { zip, contents, receipt };
+  });
+  const saving = page.task(async (signal, /** @type {string} */ name, /** @type {Blob | Promise<Blob>} */ content) => {
+    const blob = await content;
+    // A prefix keeps the results of different lead files apart.
+    const prefixed = `${files[0].name.replace(/\.[^.]*$/, '')}-${name}`;
+    if (!signal.aborted) save(prefixed, blob);
+    return `Saved as ${prefixed}.`;
+  });
+
+  function discardResults() {
+    canceled = results.busy;
+    results.clear();
+    saving.clear();
+  }
+
+  /** @param {string | undefined} columns */
+  function discardPreview(columns) {
+    [typed, chosen] = [columns, undefined];
+    discardResults();
+    preview.clear();
+  }
+
+  /** @param {File[]} given */
+  function take(given) {
+    files = given;
+    discardPreview(undefined);
+    preview.run();
+  }
+
+  function previewAgain() {
+    discardPreview(typed?.trim());
+    preview.run();
+  }
+
+  /** @param {Fields} fields */
+  function start(fields) {
+    if (results.busy) return;
+    discardResults();
+    results.run(fields);
+  }
+
+  /** @param {string} work what the router does after the upload */
+  const progress = (work) =>
+    sent < 1
+      ? row(html`<progress class="info" aria-label="Uploading" value=${sent}></progress>Uploading…`)
+      : row(html`<progress class="info" aria-label=${work}></progress>${work}…`);
+
+  /** @param {Api.ScrubTablePreview} sheet */
+  function columnsOf({ name, columns, phone_columns: detected, sample, rows }) {
+    const selected = chosen ?? detected;
+    const labels = columns.map((column, at) => `${at + 1}. ${column}`);
+    const toggle = (/** @type {number} */ at) => {
+      chosen = selected.includes(at) ? selected.filter((it) => it !== at) : [...selected, at].sort((a, b) => a - b);
+      discardResults();
+    };
+    const boxes = labels.map(
+      (label, at) => html`<label class="checkbox">${label}<input type="checkbox" .checked=${selected.includes(at)}
+        @change=${() => toggle(at)} /></label>`,
+    );
+    const cells = labels.map((label, at) => {
+      const isPhone = selected.includes(at);
+      const cell = (/** @type {string[]} */ values) => (isPhone ? html`<b>${values[at]}</b>` : values[at]);
+      return [isPhone ? `${label} (phone)` : label, cell];
+    });
+    const skipped = detected.filter((at) => !selected.includes(at)).map((at) => columns[at]);
+    return card(
+      `${name}: ${some(rows, 'row')}`,
+      html`<div role="group" aria-label="Phone columns to check in ${name}">${hint('Phone columns to check:')}${form(() => {}, boxes)}</div>`,
+      html`<div role="status">${skipped.length ? note('warn', `The numbers in ${skipped.join(', ')} will not be checked.`) : ''}</div>`,
+      table(`First rows of ${name}`, sample, Object.fromEntries(cells)),
+    );
+  }
+
+  /** @param {Api.ScrubPreview} found */
+  const remarks = ({ tables, notes }) => [
+    hint('Review the phone columns below. Nothing is checked until you select Scrub.'),
+    tables.length > 1 ? hint('If you change the phone columns, the same positions apply to every sheet.') : '',
+    notes.map((it) => note('', it)),
+  ];
+
+  /** @param {NonNullable<typeof results.value>} value */
+  const downloads = ({ zip, contents }) =>
+    row(
+      contents.map((it) => button(`Download ${it.name}`, () => saving.run(it.name, unpack(zip, it)))),
+      button('Download all as zip', () => saving.run('scrub.zip', zip)),
+    );
+
+  const retype = (/** @type {Event} */ event) => discardPreview(/** @type {HTMLInputElement} */ (event.target).value);
+  const naming = [
+    html`<label>Phone columns<input placeholder="names or positions: Cell,3" @input=${retype} /></label>`,
+    submit('Preview'),
+  ];
+  const settings = [
+    field('Brand', 'brand', { hint: 'any' }),
+    field('Campaign', 'campaign', { hint: 'any' }),
+    select('If a row has a blocked number', 'mode', MODES),
+    submit('Scrub'),
+  ];
+  return () => [
+    card(
+      'Lead file',
+      form(
+        previewAgain,
+        dropZone('Drop or choose a lead file: CSV or an Excel workbook.', files, take),
+        typed === undefined ? '' : naming,
+      ),
+      html`<div role="status">${preview.busy ? progress('Reading the file') : shown(preview, remarks)}</div>`,
+    ),
+    preview.value?.tables.map(columnsOf),
+    card(
+      'Options',
+      html`<div @input=${discardResults}>${form(start, settings)}</div>`,
+      html`<div role="status">${results.busy ? progress('Checking the numbers') : shown(results, () => hint('The scrub is complete.'))}
+        ${canceled ? note('', 'The scrub was canceled.') : ''}</div>`,
+      results.busy ? row(button('Cancel', discardResults)) : '',
+    ),
+    results.value && card('Results', summary(results.value.receipt), downloads(results.value), outcome(saving)),
+  ];
+}

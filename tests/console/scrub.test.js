@@ -1,0 +1,168 @@
+// The Scrub page: downloads are offered only for a complete scrub of the file and options on the screen.
+
+import assert from 'node:assert/strict';
+
+import { downloaded, drop, fill, press, rowOf, sees } from './support/browser.js';
+import { suite } from './support/suite.js';
+
+const HEADER = 'name,phone,mobile\n';
+const [CLEAR, MIXED, OPTED_OUT] = ['Al,2015550150,2015550151\n', 'Bo,2015550152,2015550100\n', 'Cy,2015550123,\n'];
+const LEADS = HEADER + CLEAR + MIXED + OPTED_OUT;
+const MODE = 'If a row has a blocked number';
+
+const shared = suite(async (cluster) => {
+  await cluster.load('federal', ['2015550100'], { daysAgo: 3 });
+  await cluster.optOut('2015550123');
+  return cluster.addRouter();
+});
+const test = (name, work, options) => shared.test(name, '#/scrub', work, options);
+
+const isScrub = (url) => url.pathname.endsWith('/dnc/scrub') && !url.searchParams.has('dry_run');
+const isScrubRequest = (request) => isScrub(new URL(request.url()));
+const box = (tab, name) => tab.getByRole('checkbox', { name, exact: true });
+const figure = (tab, name) => tab.locator('.tiles div', { hasText: name }).locator('dd').innerText();
+
+async function choose(tab, text = LEADS, name = 'leads.csv') {
+  await drop(tab, name, text);
+  await tab.getByRole('table', { name: `First rows of ${name}` }).waitFor();
+}
+
+/** Scrubs, and returns the query that was sent. */
+async function scrub(tab) {
+  const [request] = await Promise.all([tab.waitForRequest(isScrubRequest), press(tab, 'Scrub')]);
+  await sees(tab, 'The scrub is complete');
+  return new URL(request.url()).searchParams;
+}
+
+async function assertNoResults(tab) {
+  assert.equal(await tab.getByRole('button', { name: /^Download/ }).count(), 0);
+  assert.doesNotMatch(await tab.innerText('main'), /Clean rows|is complete|Saved as/);
+}
+
+test('a lead file is previewed, split into clean and blocked rows, and downloaded', async (tab) => {
+  await choose(tab);
+  await rowOf(tab, 'First rows of leads.csv', '2. phone (phone)', '3. mobile (phone)').waitFor();
+  assert.equal(await box(tab, '1. name').isChecked(), false);
+  await fill(tab, { Brand: 'acme', Campaign: 'spring' });
+  assert.equal((await scrub(tab)).has('csv_column'), false);
+
+  assert.deepEqual([await figure(tab, 'Clean rows'), await figure(tab, 'Blocked rows')], ['1', '2']);
+  await rowOf(tab, 'Blocked rows by reason', 'On the National DNC list', '1').waitFor();
+  await sees(tab, /Valid until \d{4}-\d\d-\d\d/);
+  await sees(tab, 'Later opt-outs');
+  assert.equal(await downloaded(tab, 'Download clean.csv'), HEADER + CLEAR);
+  assert.match(await downloaded(tab, 'Download blocked.csv'), /^Bo,.*\nCy,/m);
+  const { brand, campaign, input } = JSON.parse(await downloaded(tab, 'Download receipt.json'));
+  assert.deepEqual([brand, campaign, input.name], ['acme', 'spring', 'leads.csv']);
+  assert.match(await downloaded(tab, 'Download receipt.html'), /^<!doctype html>/i);
+  assert.match(await downloaded(tab, 'Download all as zip'), /^PK.*receipt\.json/s);
+});
+
+test('blocked numbers can be blanked, or marked in verdict columns', async (tab) => {
+  await choose(tab);
+  await tab.getByLabel(MODE).selectOption('blank_blocked');
+  await scrub(tab);
+  assert.equal(await downloaded(tab, 'Download clean.csv'), `${HEADER}${CLEAR}Bo,2015550152,\n`);
+
+  await tab.getByLabel(MODE).selectOption('annotate');
+  await scrub(tab);
+  await sees(tab, 'includes the blocked rows');
+  assert.match(await downloaded(tab, 'Download annotated.csv'), /^Bo,.*LISTED/m);
+  assert.equal(await tab.getByRole('button', { name: 'Download clean.csv' }).count(), 0);
+});
+
+test('selected columns are sent as 1-based positions, and do not carry over to the next file', async (tab) => {
+  await choose(tab);
+  await box(tab, '2. phone').uncheck();
+  await sees(tab, 'The numbers in phone will not be checked');
+  assert.equal((await scrub(tab)).get('csv_column'), '3');
+
+  await box(tab, '3. mobile').uncheck();
+  await press(tab, 'Scrub');
+  await sees(tab, 'Select at least one phone column');
+  await choose(tab, LEADS, 'next.csv');
+  assert.equal((await scrub(tab)).has('csv_column'), false);
+});
+
+test(
+  "an unreadable file shows the server's message, and its column can be named",
+  async (tab) => {
+    const json = { title: 'Invalid request', detail: 'no phone column was found' };
+    await tab.route('**/dnc/scrub?*', (route) => route.fulfill({ status: 400, json }), { times: 1 });
+    await drop(tab, 'leads.csv', 'name,reach\nAl,2015550150\n');
+    await sees(tab, json.detail);
+    await fill(tab, { 'Phone columns': 'reach' });
+    await press(tab, 'Preview');
+    await rowOf(tab, 'First rows of leads.csv', '2. reach (phone)').waitFor();
+    assert.equal((await scrub(tab)).get('csv_column'), 'reach');
+  },
+  { failing: /400/ },
+);
+
+test('UNKNOWN numbers are blocked, and shown first with their fix', async (tab) => {
+  await choose(tab, `${HEADER}Di,2125550100,2125550101\n`);
+  await scrub(tab);
+  await sees(tab.locator('h2 + .note.warn'), 'Do not call 2 numbers that could not be verified');
+  await sees(tab.locator('h2 + .note.warn'), 'load a list');
+  await rowOf(tab, 'Blocked rows by reason', 'a required DNC list is missing').waitFor();
+});
+
+test('the progress bar follows the upload, then is indeterminate', async (tab) => {
+  await choose(tab);
+  await tab.evaluate(() => {
+    window.bars = new Set();
+    const record = () => {
+      const bar = document.querySelector('progress');
+      if (bar) window.bars.add(`${bar.ariaLabel}: ${bar.position < 0 ? 'indeterminate' : 'determinate'}`);
+    };
+    new MutationObserver(record).observe(document.body, { childList: true, subtree: true });
+  });
+  await scrub(tab);
+  const bars = await tab.evaluate(() => [...window.bars]);
+  assert.deepEqual(bars, ['Uploading: determinate', 'Checking the numbers: indeterminate']);
+});
+
+test('results are removed when the file, a column or an option changes', async (tab) => {
+  await choose(tab);
+  for (const change of [
+    () => fill(tab, { Brand: 'acme' }),
+    () => fill(tab, { Campaign: 'spring' }),
+    () => tab.getByLabel(MODE).selectOption('annotate'),
+    () => box(tab, '3. mobile').uncheck(),
+    () => drop(tab, 'next.csv', LEADS),
+  ]) {
+    await scrub(tab);
+    await change();
+    await assertNoResults(tab);
+  }
+});
+
+test('a scrub that is canceled, or whose options change, is aborted and offers no downloads', async (tab) => {
+  await choose(tab);
+  await tab.route(isScrub, () => {});
+  for (const cancel of [() => press(tab, 'Cancel'), () => fill(tab, { Brand: 'acme' })]) {
+    await Promise.all([tab.waitForRequest(isScrubRequest), press(tab, 'Scrub')]);
+    await Promise.all([tab.waitForEvent('requestfailed'), cancel()]);
+    await sees(tab, 'The scrub was canceled');
+    await assertNoResults(tab);
+  }
+});
+
+test(
+  'a scrub that fails or is cut off offers no downloads, not even earlier ones',
+  async (tab) => {
+    await choose(tab);
+    for (const [respond, message] of [
+      [(route) => route.fulfill({ status: 503, json: { detail: 'cannot check the numbers' } }), 'cannot check'],
+      [(route) => route.abort(), 'The server did not respond'],
+      [(route) => route.fulfill({ body: 'PK\x03\x04'.padEnd(100) }), 'The results are incomplete'],
+    ]) {
+      await scrub(tab);
+      await tab.route(isScrub, respond, { times: 1 });
+      await press(tab, 'Scrub');
+      await sees(tab, message);
+      await assertNoResults(tab);
+    }
+  },
+  { failing: /ERR_FAILED/ },
+);
