@@ -121,7 +121,8 @@ impl Role {
             && !normal.contains("email");
         let has_any = |list: &str| words.iter().any(|word| is_among(list, word));
         let is_email = normal.contains("email") || has_word(&["mail", "newsletter"]);
-        let is_warning = (has_word(&["dnc"]) || WARNINGS.split(' ').any(|part| normal.contains(part)))
+        let is_warning = (has_word(&["dnc", "stop", "stopped"])
+            || WARNINGS.split(' ').any(|part| normal.contains(part)))
             && !has_word(&NOT_CALLS)
             && !has_word(&["reason", "source", "id", "type", "ip", "checked", "check", "scrub", "scrubbed"]);
         match () {
@@ -167,6 +168,25 @@ pub(super) fn names_callable_people(name: &str) -> bool {
 pub(super) fn owner_words(name: &str) -> Vec<String> {
     let words = words(name).into_iter().filter(|word| !is_among(GENERIC, word));
     words.map(|word| if word == "cell" { "mobile".into() } else { word }).collect()
+}
+
+/// The words that tell whose area code a column has: `home` for `Home Area Code`.
+pub(super) fn area_owner_words(name: &str) -> Vec<String> {
+    owner_words(name).into_iter().filter(|word| !is_among("area code areacode npa", word)).collect()
+}
+
+/// Whether numbers in a column of this unrelated name are still not for calling: fax numbers, and numbers in notes.
+pub(super) fn is_never_called(name: &str) -> bool {
+    let is_either = name.contains('/') || words(name).iter().any(|word| word == "or");
+    words(name).iter().any(|word| {
+        (word == "fax" && !is_either)
+            || is_among("note notes comment comments description reason proof source because", word)
+    })
+}
+
+/// Whether a name is that of a figure about a phone, such as `Phone Attempts`.
+pub(super) fn is_statistic(name: &str) -> bool {
+    words(name).iter().any(|word| is_among("score attempts tries calls zone rank rating priority updated", word))
 }
 
 /// Whether a column without a name marks rows as added or deleted.

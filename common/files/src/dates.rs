@@ -5,7 +5,9 @@
 
 use std::borrow::Cow;
 
+use jiff::Timestamp;
 use jiff::civil::Date;
+use jiff::tz::Offset;
 
 use super::decode::text_of;
 use super::pattern::Pattern;
@@ -56,6 +58,15 @@ impl Dates {
         let day = self.read(text.as_bytes())?.0.date();
         let local = text.as_bytes().get(..10).and_then(time::iso);
         Ok(local.map_or(day, |(local, _)| local.date().min(day)))
+    }
+
+    /// A date or timestamp as a point in time. Without a time zone it is taken as UTC, and without a time as midnight.
+    pub fn timestamp(&self, text: &str) -> Result<Timestamp, LineError> {
+        if text.bytes().all(|byte| byte.is_ascii_digit()) {
+            return Err(LineError::Time);
+        }
+        let (time, _) = self.read(text.strip_suffix(" UTC").unwrap_or(text).as_bytes())?;
+        Offset::UTC.to_timestamp(time).map_err(|_| LineError::Time)
     }
 
     /// The time that a text is, in all ways that are left.

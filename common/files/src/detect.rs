@@ -6,13 +6,14 @@ use super::change::{is_given_back, looks_like_change};
 use super::decode::text_of;
 use super::field::Country;
 use super::input::Input;
+use super::name::some_of;
 use super::{Format, ListFileError, Options, Purpose, header, text};
 
 /// How many lines are looked at before a file counts as unknown: its first lines may be bad ones.
 const MAX_LINES: usize = 100;
 
 /// Phrases of error messages.
-const ERROR_WORDS: [&str; 12] = [
+const ERROR_WORDS: [&str; 14] = [
     "expired",
     "error",
     "denied",
@@ -25,6 +26,8 @@ const ERROR_WORDS: [&str; 12] = [
     "not found",
     "forbidden",
     "maintenance",
+    "account locked",
+    "contact support",
 ];
 
 /// The format that the options set, or else the one that the start of the file shows.
@@ -59,7 +62,7 @@ pub(super) fn format(input: &Input<'_, '_>, options: &Options) -> Result<Format,
         };
     }
     if options.csv_column.is_some() && options.purpose == Purpose::Leads {
-        return Err(ListFileError::Column { file: name.into(), found: Vec::new() });
+        return Err(ListFileError::NoSuchColumn { file: name.into(), columns: column_names(head, options) });
     }
     let lines = head
         .split_inclusive(|&byte| byte == b'\n')
@@ -81,6 +84,13 @@ pub(super) fn format(input: &Input<'_, '_>, options: &Options) -> Result<Format,
         }
     }
     Err(unknown())
+}
+
+/// The names in the header that would be found without the user's choice of columns.
+fn column_names(head: &[u8], options: &Options) -> String {
+    let header = header::find(head, &Options { csv_column: None, ..options.clone() });
+    let labels = header.map(|header| header.labels(&Vec::from_iter(0..header.names.len())));
+    labels.map_or_else(|| "no header was found".into(), |labels| format!("it has {}", some_of(&labels)))
 }
 
 /// Rejects what a failed download leaves. A help desk's number in it must not become the list.
@@ -105,7 +115,8 @@ fn is_prose(text: &str) -> bool {
         return false;
     }
     let sentences = lines().filter(|line| line.ends_with(['.', ':', '!']) && line.split(' ').count() >= 2).count();
-    sentences > numbers.max(1) || (sentences > 0 && ERROR_WORDS.iter().any(|word| text.contains(word)))
+    sentences > numbers.max(1)
+        || ((sentences > 0 || numbers == 1) && ERROR_WORDS.iter().any(|word| text.contains(word)))
 }
 
 /// Digits that are no number still tell what the file is meant to be; the reader will say what is wrong with them.

@@ -359,6 +359,14 @@ pub enum ListFileError {
         /// The file's name.
         file: String,
     },
+    /// A column that the user selected is not in the file.
+    #[error("{file}: a selected phone column is not in the file ({columns}); correct csv_column (--csv-column)")]
+    NoSuchColumn {
+        /// The file's name.
+        file: String,
+        /// Which columns it has.
+        columns: String,
+    },
     /// No column that holds the numbers, or several of which one may hold those of the callers.
     #[error(
         "{file}: cannot determine the phone number column ({}); keep a single number column named phone, or \

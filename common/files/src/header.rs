@@ -25,8 +25,8 @@ pub(super) struct Header {
     pub names: Vec<String>,
     /// Those that hold the numbers.
     pub numbers: Vec<usize>,
-    /// The one that holds their area code.
-    pub area_code: Option<usize>,
+    /// Phone columns that have their area code in another column, each with that column.
+    pub area_codes: Vec<(usize, usize)>,
     /// Those that say which country they are of.
     pub countries: Vec<usize>,
     /// Those that say whether a number must not be called, or may.
@@ -51,7 +51,11 @@ pub(super) fn find(head: &[u8], options: &Options) -> Option<Header> {
     let sample = |header: &Header| Sample::new(head, header.line, header.delimiter, country);
     let Some(mut header) = by_name(head, options) else {
         return match &options.csv_column {
-            Some(wanted) => by_position(head, wanted, options),
+            Some(wanted) => by_position(head, wanted, options).map(|mut header| {
+                // Area code and country columns apply here too. An action column does not: the user asked for all rows.
+                header.assign(&sample(&header), Some(header.numbers.clone()), options);
+                Header { has_action: false, ..header }
+            }),
             None => by_content(head, country, options),
         };
     };
@@ -76,6 +80,15 @@ fn lines(head: &[u8]) -> impl Iterator<Item = &[u8]> {
 fn has_phone(line: &[u8], delimiter: u8, country: Country) -> bool {
     let mut splitter = Splitter::new(delimiter, true);
     splitter.split(line).is_ok() && splitter.fields().any(|cell| is_phone(cell, country, &mut Vec::new()))
+}
+
+/// Whether a line belongs to a change list. A second phone number can look like its timestamp.
+fn is_change(line: &[u8], country: Country) -> bool {
+    let mut cells = line.split(|byte| DELIMITERS.contains(byte));
+    let has_second_phone = cells.nth(1).is_some_and(|cell| {
+        cell.iter().any(|byte| b"-(".contains(byte)) && is_phone(cell.trim_ascii(), country, &mut Vec::new())
+    });
+    !has_second_phone && looks_like_change(line)
 }
 
 fn has_many_digits(text: &[u8]) -> bool {
@@ -110,7 +123,7 @@ fn by_position(head: &[u8], wanted: &str, options: &Options) -> Option<Header> {
 
 /// A table of several columns whose header has no known name, or that has no header.
 fn by_content(head: &[u8], country: Country, options: &Options) -> Option<Header> {
-    if lines(head).any(looks_like_change) {
+    if lines(head).any(|line| is_change(line, country)) {
         return None;
     }
     let told = lines(head).next().and_then(delimiter_line);
@@ -168,7 +181,7 @@ pub(super) fn by_name(head: &[u8], options: &Options) -> Option<Header> {
                 // The first row of the table: what looks like a header behind it is another row.
                 Some(header) if header.fits(line, country) => break,
                 // A list without a header.
-                None if looks_like_change(line) => return None,
+                None if is_change(line, country) => return None,
                 None if text::numbers_of(line.trim_ascii(), country, &mut Vec::new()).is_ok() => return None,
                 _ => continue,
             }

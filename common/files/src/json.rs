@@ -94,6 +94,11 @@ fn rows(values: Vec<&RawValue>) -> Result<(String, Vec<&RawValue>), String> {
         return unnamed(elements(only)?);
     }
     let members: BTreeMap<String, &RawValue> = serde_json::from_str(only.get()).map_err(syntax)?;
+    let is_error =
+        |name| members.get(name).is_some_and(|value| !["null", "false", "\"\"", "[]", "0"].contains(&value.get()));
+    if (is_error("error") || is_error("errors")) && !members.keys().any(|name| name.starts_with("phone")) {
+        return Err("it is an error message, not a list".into());
+    }
     let (arrays, others): (Vec<_>, Vec<_>) = members.into_iter().partition(|(_, value)| value.get().starts_with('['));
     let country = Country::new(&Options::default()).map_err(|error| error.to_string())?;
     for (name, value) in others {

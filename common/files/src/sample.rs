@@ -21,6 +21,8 @@ pub(super) struct Content<'a> {
     pub cells: Vec<&'a [u8]>,
     /// How many of them are phone numbers.
     pub phones: usize,
+    /// How many others contain one among words, such as `201-555-0100 (wife)`.
+    pub mentions: usize,
 }
 
 /// Whether a whole cell is one or more numbers that can be dialed. `scratch` saves an allocation per call.
@@ -37,6 +39,16 @@ pub(super) fn is_phone(cell: &[u8], country: Country, scratch: &mut Vec<PhoneNum
     scratch.clear();
     cell::numbers(cell, &|text| country.separated_number(text), scratch).is_ok()
         && scratch.iter().all(|number| PhoneNumber::asked(number.to_u64()).is_ok())
+}
+
+/// Whether a cell has a phone number among its words, and is not one itself.
+fn mentions_phone(cell: &str, country: Country, scratch: &mut Vec<PhoneNumber>) -> bool {
+    if cell.bytes().filter(u8::is_ascii_digit).count() < 8 || is_phone(cell.as_bytes(), country, scratch) {
+        return false;
+    }
+    let words: Vec<&str> = cell.split([' ', ':', ',', ';']).collect();
+    let is_text = |word: &&str| word.bytes().any(|byte| !byte.is_ascii_digit() && !b"()+-.".contains(&byte));
+    words.split(is_text).any(|run| is_phone(run.join(" ").trim_matches([' ', '.', '-']).as_bytes(), country, scratch))
 }
 
 // === impl Sample ===
@@ -59,7 +71,8 @@ impl Sample {
         let cells: Vec<_> = cells.filter(|cell| !is_blank(cell)).collect();
         let mut scratch = Vec::new();
         let phones = cells.iter().filter(|cell| is_phone(cell, self.country, &mut scratch)).count();
-        Content { cells, phones }
+        let mentions = cells.iter().filter(|cell| mentions_phone(&text_of(cell), self.country, &mut scratch)).count();
+        Content { cells, phones, mentions }
     }
 }
 
@@ -69,6 +82,11 @@ impl Content<'_> {
     /// Whether at least half of the cells are phone numbers.
     pub fn is_phones(&self) -> bool {
         self.phones > 0 && self.phones * 2 >= self.cells.len()
+    }
+
+    /// Whether at least half of the cells are phone numbers or contain one.
+    pub fn is_about_phones(&self) -> bool {
+        self.mentions > 0 && (self.phones + self.mentions) * 2 >= self.cells.len()
     }
 
     /// Whether one value repeats in every row, as a company's own number does.

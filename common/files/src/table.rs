@@ -139,7 +139,25 @@ impl Table {
             None => self.evaluate().map_err(unclear)?,
         };
         let bad = if record.bad.is_none() && self.is_cut_off(record) { Some(LineError::CutOff) } else { bad };
+        let bad = bad.or_else(|| (record.lines > 1 && self.hides_lead()).then_some(LineError::OpenQuote));
+        self.read_as.ends_mid_line = !record.ended;
         Ok(Some(Row { offset: record.offset, lines: record.lines, bad }))
+    }
+
+    /// Whether a dialer that reads a multiline row of leads line by line would find a number that the row does not have.
+    fn hides_lead(&mut self) -> bool {
+        let Form::Columns(header) = &self.form else { return false };
+        self.purpose == Purpose::Leads
+            && self.records.text().split(|&byte| byte == b'\n').any(|line| {
+                let cells: Vec<&[u8]> = line.split(|&byte| byte == header.delimiter).collect();
+                header.numbers.iter().filter_map(|&at| cells.get(at)).any(|cell| {
+                    let cell = cell.strip_suffix(b"\"").unwrap_or(cell);
+                    let is_checked = |number: &PhoneNumber| self.phones.iter().any(|phone| phone.number == Ok(*number));
+                    cells.len() >= header.names.len()
+                        && is_phone(cell, self.home, &mut self.scratch)
+                        && !self.scratch.iter().all(is_checked)
+                })
+            })
     }
 
     /// Reads the numbers of a row that was split, and returns what is wrong with it. An error rejects the whole file.
@@ -157,7 +175,7 @@ impl Table {
         }
         let (held, bad) = select(header, self.purpose, cells, &self.phones, &mut self.numbers);
         match held {
-            Held::Numbers if header.flags.flags.is_empty() => {
+            Held::Numbers if header.flags.flags.is_empty() && self.purpose != Purpose::OptOutRemoval => {
                 if let Some(column) = header.flags.mixed_status(cells) {
                     return Err(format!(
                         "the status column {:?} shows that not every row is an opt-out",
@@ -292,8 +310,8 @@ fn phones_of(
     for &column in header.numbers.iter().filter(|&&at| !is_blank(cell(at))) {
         let text = cell(column);
         scratch.clear();
-        let read = country.and_then(|country| match header.area_code {
-            Some(area) if header.numbers.len() == 1 && is_local(text) => {
+        let read = country.and_then(|country| match header.area_codes.iter().find(|(phone, _)| *phone == column) {
+            Some(&(_, area)) if is_local(text) => {
                 country.home.joined_number(cell(area), text).map(|number| scratch.push(number))
             }
             // A line break in a workbook's cell.
@@ -327,6 +345,9 @@ fn select(
         }
     }
     let (flags, mut bad) = (&header.flags, None);
+    if purpose == Purpose::OptOutRemoval && flags.contradiction(cells).is_some() {
+        return (Held::Numbers, Some(LineError::MarkedDoNotCall));
+    }
     for phone in phones {
         let number = match (purpose, flags.bars(phone.column, cells)) {
             _ if flags.flags.is_empty() => phone.number,

@@ -82,7 +82,7 @@ pub enum Error {
     Unsuitable(String),
     /// The numbers could not be checked.
     #[error("cannot check the numbers: {0}")]
-    Check(#[from] CheckError),
+    Check(CheckError),
     /// The results could not be written.
     #[error("cannot write the results: {0}")]
     Output(io::Error),
@@ -97,6 +97,11 @@ pub fn new_id() -> String {
 }
 
 impl Scrub {
+    /// How the file is read. A cell of a spreadsheet can have 32,767 characters, so rows may be longer than in a list.
+    fn options(&self) -> dnc_files::Options {
+        dnc_files::Options { max_line_bytes: 128 << 10, ..self.reading.clone() }
+    }
+
     /// Scrubs `input` into temporary files in `directory`. `progress` gets the bytes read.
     ///
     /// This blocks: call it on a blocking thread of a Tokio runtime.
@@ -110,11 +115,17 @@ impl Scrub {
     ) -> Result<Results, Error> {
         let started_at = Timestamp::now();
         let mut flow = Flow::new(self, directory, checker, cancel);
-        let notes = dnc_files::leads(&self.file_name, &mut input, &self.reading, &mut flow, progress)?;
+        let notes = dnc_files::leads(&self.file_name, &mut input, &self.options(), &mut flow, progress)?;
         let (files, tally) = flow.finish()?;
         input.rewind()?;
         let digest = FileDigest::of(&self.file_name, input)?;
         Results::new(directory, files, |outputs| tally.receipt(self, started_at, digest, outputs, notes))
+    }
+}
+
+impl From<CheckError> for Error {
+    fn from(error: CheckError) -> Self {
+        Self::Check(error)
     }
 }
 
@@ -129,6 +140,7 @@ impl From<ListFileError> for Error {
         let own = |error: SinkError| error.downcast::<Self>().map_err(ListFileError::Sink);
         match error {
             ListFileError::Sink(error) => own(error).map_or_else(Self::Input, |error| *error),
+            ListFileError::Read { file, source } => Self::Unsuitable(format!("cannot read {file}: {source}")),
             error => Self::Input(error),
         }
     }

@@ -52,7 +52,7 @@ struct Collector {
 /// Reads the whole file. This blocks.
 pub fn preview(scrub: &Scrub, input: File) -> Result<Preview, Error> {
     let mut collector = Collector::default();
-    let notes = dnc_files::leads(&scrub.file_name, input, &scrub.reading, &mut collector, &mut |_| {})?;
+    let notes = dnc_files::leads(&scrub.file_name, input, &scrub.options(), &mut collector, &mut |_| {})?;
     collector.preview.notes.extend(notes);
     Ok(collector.preview)
 }

@@ -190,8 +190,8 @@ async fn withdrawn_consent_stays_withdrawn_and_a_rejected_file_says_what_stays_e
 
     office.write("cut.csv", &consents(130..140, ""))?;
     office.rejects(&import("cut.csv"), "30 exemptions that this file withdraws are STILL IN FORCE")?;
-    office.write("bad.csv", &consents(102..140, "3125550101,1970-01-01\n"))?;
-    ensure!(office.rejects(&import("bad.csv"), "placeholder")?.contains("--withdrawals-only"));
+    office.write("bad.csv", &consents(102..140, "3125550101,last week\n"))?;
+    ensure!(office.rejects(&import("bad.csv"), "invalid date")?.contains("--withdrawals-only"));
     office.rejects(&(import("bad.csv") + " --withdrawals-only"), "2 exemptions withdrawn")?;
     office.check(&format!("{LISTED} 3125550101"), "listed")?;
     office.run(&import("tuesday.csv"))?;

@@ -64,15 +64,19 @@ async fn dropped_files_are_scrubbed_once_and_unfinished_ones_are_left_alone() ->
     for (name, text) in [("leads.csv", LEADS), ("later.csv.part", LEADS), ("notes.txt", "no numbers here\n")] {
         fs::write(inbox.join(name), text)?;
     }
+    let _still_writing = fs::File::create(inbox.join("stalled.csv"))?;
     let mut watcher = tokio::process::Command::new(dnc()?);
     watcher.args(["scrub", "--watch", "inbox", "--out", "out", "--settle", "0"]).current_dir(&office.directory);
     watcher.env("DNC_ROUTER", format!("http://{}", office.dev.grpc())).stdout(Stdio::null()).kill_on_drop(true);
     let _watcher = watcher.spawn()?;
-    until(READY_LIMIT, "both files to be taken", async || Ok((inbox.read_dir()?.count() == 1).then_some(()))).await?;
+    until(READY_LIMIT, "both files to be taken", async || Ok((inbox.read_dir()?.count() == 2).then_some(()))).await?;
 
     let results: Vec<PathBuf> = out.read_dir()?.flatten().map(|entry| entry.path()).collect();
     let of = |name: &str| results.iter().find(|path| path.join("input").join(name).exists()).context("its directory");
-    ensure!(results.len() == 2 && inbox.join("later.csv.part").exists(), "{results:?}");
+    ensure!(
+        results.len() == 2 && inbox.join("later.csv.part").exists() && inbox.join("stalled.csv").exists(),
+        "{results:?}"
+    );
     ensure!(
         fs::read_to_string(of("leads.csv")?.join("clean.csv"))? == CLEAN
             && of("leads.csv")?.join("receipt.json").exists()

@@ -47,6 +47,10 @@ pub async fn run(args: &ScrubArgs) -> Result<ExitCode> {
         // One file for each listing: the others may change while it is scrubbed.
         let waiting = schedule.iter_mut().filter(|(_, (_, due))| due.is_some_and(|due| due <= Instant::now()));
         let Some((path, (_, due))) = waiting.min_by_key(|(_, (_, due))| *due) else { continue };
+        if is_open_for_writing(path) {
+            *due = Some(Instant::now() + 2 * POLL);
+            continue;
+        }
         match take(args, path, out, &client, &stop).await {
             Ok(()) => *due = None,
             Err(_) if stop.is_cancelled() => break,
@@ -70,10 +74,21 @@ fn files(inbox: &Path) -> io::Result<impl Iterator<Item = (PathBuf, Stamp)>> {
     }))
 }
 
+/// Whether a process on this machine is still writing a file. Only those of the same user are visible, except to root.
+fn is_open_for_writing(path: &Path) -> bool {
+    let Ok(path) = path.canonicalize() else { return false };
+    let entries = |directory: PathBuf| fs::read_dir(directory).into_iter().flatten().flatten();
+    entries("/proc".into()).flat_map(|process| entries(process.path().join("fd"))).any(|descriptor| {
+        // The link has write permission if the file was opened for writing.
+        fs::read_link(descriptor.path()).is_ok_and(|target| target == path)
+            && descriptor.metadata().is_ok_and(|link| link.mode() & 0o200 != 0)
+    })
+}
+
 /// Scrubs a file into a new directory, and moves it there. After an error, it is still in place.
 async fn take(args: &ScrubArgs, path: &Path, out: &Path, client: &Client, stop: &CancellationToken) -> Result<()> {
     let (settings, input) = (args.settings(path), File::open(path)?);
-    let (name, identity) = (settings.file_name.clone(), input.metadata()?.ino());
+    let (name, before) = (settings.file_name.clone(), input.metadata()?);
     let time = jiff::Timestamp::now().strftime("%Y%m%dT%H%M%S%.3fZ");
     let directory = out.join(format!("{time}-{}", &name[..name.floor_char_boundary(200)]));
     fs::create_dir(&directory).with_context(|| format!("cannot create {}", directory.display()))?;
@@ -90,8 +105,9 @@ async fn take(args: &ScrubArgs, path: &Path, out: &Path, client: &Client, stop: 
             return Err(error);
         }
     }
-    // A new file may have taken the name in the meantime.
-    if path.metadata().is_ok_and(|found| found.ino() == identity)
+    // If the file has grown or was replaced in the meantime, it stays and is scrubbed again.
+    let state = |file: &fs::Metadata| (file.ino(), file.len(), file.mtime(), file.mtime_nsec());
+    if path.metadata().is_ok_and(|found| state(&found) == state(&before))
         && let Err(error) = move_into(path, &directory.join("input"))
     {
         output::warning(format_args!(

@@ -41,6 +41,14 @@ fn a_removal_guesses_no_column_and_keeps_rows_that_are_marked_do_not_call() {
     let read = |content| reading_with("list.csv", content, &removal);
     assert!(matches!(read("phone,other\n2015550100,2015550101\n"), Err(ListFileError::Column { .. })));
     assert_eq!(bad_lines(read("phone,dnc\n2015550100,no\n2015550101,yes\n")), [(3, LineError::MarkedDoNotCall)]);
+    for content in [
+        "phone,status\n2015550100,active\n2015550101,do not call\n",
+        "phone,opt_out_date\n2015550100,\n2015550101,2026-12-01\n",
+        "phone,Blacklisted\n2015550100,no\n2015550101,yes\n",
+        "phone,Last Reply\n2015550100,hi\n2015550101,STOP\n",
+    ] {
+        assert_eq!(bad_lines(read(content)), [(3, LineError::MarkedDoNotCall)], "{content}");
+    }
 }
 
 #[test]
@@ -56,10 +64,27 @@ fn contradictions_and_mixed_statuses_are_named() {
         error("phone,opted_in,opt_out_date\n2015550100,true,2026-01-01\n").contains("\"opt_out_date\" contradicts")
     );
     assert!(error("phone,dnc,Litigator\n2015550100,no,yes\n").contains("\"Litigator\" contradicts"));
+    assert!(error("phone,opt_in,Last Reply\n2015550100,yes,STOP\n").contains("\"Last Reply\" contradicts"));
+    assert_eq!(numbers("list.csv", "phone,Body\n2015550100,STOP\n2015550101,leave me alone\n"), [A, B]);
     for other in ["subscribed", "SALE"] {
         assert!(error(&format!("phone,Status\n2015550100,DNC\n2015550101,{other}\n")).contains("column \"Status\""));
     }
     assert_eq!(numbers("list.csv", "phone,status\n2015550100,active\n"), [A]);
+}
+
+#[test]
+fn a_short_error_message_is_not_a_list_of_its_support_number() {
+    for content in
+        ["Access denied\nContact support\n201-555-0199\n", r#"{"error":"expired","support_phone":"201-555-0199"}"#]
+    {
+        assert!(error(content).contains("error message"), "{content}");
+    }
+}
+
+#[test]
+fn a_table_without_a_final_line_ending_may_be_cut_off() {
+    let is_cut = |content| reading("list.csv", content).unwrap().0.files[0].read_as.ends_mid_line;
+    assert!(is_cut("phone\n2015550100") && !is_cut("phone\n2015550100\n"));
 }
 
 #[test]

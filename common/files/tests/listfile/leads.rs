@@ -70,7 +70,7 @@ fn columns_are_selected_by_name_or_position() {
         assert_eq!(leads.phones, [[(0, Ok(A)), (2, Ok(B))]], "{columns}");
         assert_eq!(leads.tables[0].names, ["a", "phone", "c"]);
     }
-    assert!(matches!(read_with("phone\n2015550100\n", Some("mobile")), Err(ListFileError::Column { .. })));
+    assert!(matches!(read_with("phone\n2015550100\n", Some("mobile")), Err(ListFileError::NoSuchColumn { .. })));
 }
 
 #[test]
@@ -87,6 +87,42 @@ fn files_without_a_header_are_read() {
 fn a_late_number_in_an_unread_column_makes_its_row_untrusted() {
     let leads = read(format!("phone,other\n{}2015550100,2015550101\n", "2015550100,\n".repeat(2_000)));
     assert_eq!(leads.bad[1_999..], [None, Some(LineError::UnreadNumber)]);
+}
+
+#[test]
+fn an_area_code_belongs_to_its_own_phone_column() {
+    for (content, columns) in [
+        ("Area Code,Phone,Fax Area Code,Fax\n201,5550100,212,5550199\n", None),
+        ("Area Code,Phone,Work Area Code,Work Phone\n201,5550100,212,5550199\n", Some("Phone")),
+        ("Area Code,Phone\n201,5550100\n", Some("2")),
+    ] {
+        assert_eq!(read_with(content, columns).unwrap().phones, [[(1, Ok(A))]], "{content}");
+    }
+    let both = read("Home Area Code,Home Phone,Cell Area Code,Cell\n201,5550100,212,5550100\n");
+    assert_eq!(both.phones, [[(1, Ok(A)), (3, Ok(12_125_550_100))]]);
+    assert_eq!(read("Phone,Fax Area Code,Fax\n5550100,212,5550199\n").phones, [[(0, Err(LineError::TooFewDigits))]]);
+}
+
+#[test]
+fn columns_count_by_what_they_hold_whatever_their_names_suggest() {
+    let leads = read("Phone,Last Phone Call,Phone Attempts,Order Contact\n2015550100,2026-11-01,3,201-555-0101\n");
+    assert_eq!(leads.phones, [[(0, Ok(A)), (3, Ok(B))]]);
+    for remark in ["201-555-0101 (wife)", "cell: 201-555-0101", "(201) 555-0101 after 5pm"] {
+        let leads = read(format!("Phone,Alt Contact\n2015550100,{remark}\n"));
+        assert_eq!(leads.phones, [[(0, Ok(A)), (1, Err(LineError::NotDigits))]], "{remark}");
+    }
+    assert_eq!(read("num_1,num_2,n3\n201-555-0100,201-555-0101,\n").phones, [[(0, Ok(A)), (1, Ok(B))]]);
+}
+
+#[test]
+fn stray_quotes_do_not_carry_an_unchecked_row_along() {
+    for content in [
+        "Name,Phone,Notes\nAnn,2015550100,\"5 inch\nBob,2015550199,x\nCy,2015550101,tall\"\n",
+        "Name,Notes,Phone\nBob,\"5 inch,2015550199\nAnn,tall\",2015550100\n",
+    ] {
+        assert_eq!(read(content).bad, [Some(LineError::OpenQuote)], "{content}");
+    }
+    assert_eq!(read("Name,Phone,Notes\nAnn,2015550100,\"or try\n2015550199\"\n").bad, [None]);
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::io::{Cursor, read_to_string};
 
 use axum::body::to_bytes;
 use axum::http::StatusCode;
-use dnc_cluster::testing::{Fake, listed, number};
+use dnc_cluster::testing::{Fake, clear, listed, number};
 use serde_json::{Value, json};
 
 use super::{expect, expect_problem, post_text, send};
@@ -15,6 +15,9 @@ const LEADS: &str = "Name,Phone\nAnn,201-555-0100\nBo,201-555-0101\n";
 async fn an_upload_larger_than_a_body_or_a_bulk_gives_a_zip_of_results() {
     let fake = Fake::founded();
     fake.judge(number("2015550101"), listed("federal"));
+    for free in ["2015550100", "2015550102"] {
+        fake.judge(number(free), clear("federal"));
+    }
     let leads = LEADS.to_owned() + &"Cy,201-555-0102\n".repeat(500);
     let response = send(&fake, post_text("/api/v1/dnc/scrub?file_name=leads.csv", "text/csv", leads.clone())).await;
     assert_eq!(response.status(), StatusCode::OK);
