@@ -172,6 +172,9 @@ def entry(fields):
     """It ends once, and ahead, though that may be soon; the name of a brand is not as long as that of a campaign may look."""
     if isinstance(fields.get("scope"), str):
         fields = {**fields, "scope": fields["scope"][: len("brand ") + BYTES].rstrip()}
+    if isinstance(fields.get("requested_at"), str):
+        # The schema has no format for "a date or a time, in the past".
+        fields = {**fields, "requested_at": "2020-03-04"}
     if "expires_at" in fields or "expires_in" in fields:
         fields = {**fields, "force": True}
     at = fields.get("expires_at")

@@ -49,6 +49,9 @@ pub enum Event {
         origin: Origin,
         /// When it says that it was added, milliseconds since 1970: long ago, if it came from an export.
         added_ms: u64,
+        /// When the person asked, if that was earlier.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        requested_ms: Option<u64>,
         /// When it ends, milliseconds since 1970.
         expires_ms: Option<u64>,
         /// Who entered it. What else was said of the person stays out of the audit log.

@@ -16,6 +16,7 @@ pub mod cell;
 pub mod codec;
 pub mod command;
 pub mod counts;
+pub mod digits;
 pub mod erasure;
 pub mod exemption;
 pub mod failure;

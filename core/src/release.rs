@@ -34,7 +34,8 @@ pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 pub const LEVEL: u32 = 5;
 
 /// The level that brings tenant settings ([`crate::tenant::TenantOptions`]), per-tenant shares of the catalog's limits, the shard rules
-/// of [`ShardCommand::Level5`](crate::command::ShardCommand), kept additions to litigation lists, and each country's own defaults.
+/// of [`ShardCommand::Level5`](crate::command::ShardCommand), kept additions to litigation lists, each country's own defaults, and the
+/// request dates of opt-outs.
 pub const TENANT_ISOLATION: u32 = 5;
 
 /// What a process runs. One that does not say so runs release 0.1.

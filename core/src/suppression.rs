@@ -29,6 +29,9 @@ pub struct Suppression {
     pub origin: Origin,
     /// When it was added, milliseconds since 1970.
     pub added_ms: u64,
+    /// When the person asked, if that was before it was added, in milliseconds since 1970. Stored from feature level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub requested_ms: Option<u64>,
     /// When it ends, milliseconds since 1970; it does not end by itself if there is none.
     pub expires_ms: Option<u64>,
     /// When somebody last made sure that it still holds, milliseconds since 1970.
@@ -83,15 +86,21 @@ impl Suppression {
             scope: Scope::Tenant,
             origin,
             added_ms,
+            requested_ms: None,
             expires_ms: None,
             verified_ms: added_ms,
             details: Vec::new(),
         }
     }
 
-    /// The last day on which it was added: see [`latest_day`].
+    /// The day of the request, or else the day on which it was added, as [`latest_day`] counts.
     pub fn day(&self) -> Date {
-        latest_day(self.added_ms)
+        latest_day(self.requested_ms.unwrap_or(self.added_ms))
+    }
+
+    /// Whether it ends an existing exemption that dates from this day. An old request does not end a later relationship.
+    pub fn ends_exemption_of(&self, since: Date) -> bool {
+        self.origin.ends_exemptions() && (self.requested_ms.is_none() || since <= self.day())
     }
 
     /// How many bytes it takes in logs and messages, at most.
@@ -105,11 +114,13 @@ impl Suppression {
 
     /// Whether both have all but their ids in common.
     pub fn is_like(&self, other: &Suppression) -> bool {
-        let Suppression { id: _, tenant, scope, origin, added_ms, expires_ms, verified_ms, details } = self;
+        let Suppression { id: _, tenant, scope, origin, added_ms, requested_ms, expires_ms, verified_ms, details } =
+            self;
         *tenant == other.tenant
             && *scope == other.scope
             && *origin == other.origin
             && *added_ms == other.added_ms
+            && *requested_ms == other.requested_ms
             && *expires_ms == other.expires_ms
             && *verified_ms == other.verified_ms
             && *details == other.details

@@ -16,8 +16,14 @@ use crate::declaration::{Operation, Options, field};
 /// Messages whose JSON form is a hand-written type in `src/json/`.
 const HAND_WRITTEN: [&str; 6] = ["Holds", "ImportResult", "RegistrySettings", "Requires", "StartedSync", "Version"];
 
-/// Attributes that connect messages and fields to hand-written code in `src/json/`.
-const ADAPTERS: [(&str, &str); 8] = [
+/// Makes a message the query of a hand-written route.
+const QUERY: &str = "#[derive(utoipa::IntoParams)] #[into_params(parameter_in = Query)]";
+
+/// Attributes that connect messages and fields to hand-written code.
+const ADAPTERS: [(&str, &str); 11] = [
+    ("UploadSuppressionsHeader", QUERY),
+    ("UploadRemovalsHeader", QUERY),
+    ("UploadExemptionsHeader", QUERY),
     ("Holds", r#"#[derive(serde::Deserialize)] #[serde(from = "crate::json::Holds")]"#),
     ("Requires", r#"#[derive(serde::Deserialize)] #[serde(from = "crate::json::NewRequires")]"#),
     ("CreateTenantRequest.requires", "#[schema(value_type = Option<crate::json::NewRequires>)]"),

@@ -33,7 +33,6 @@ pub use dnc_cluster::decide::{ChangeError, confirm, propose};
 pub use dnc_events::EventOptions;
 pub use dnc_keyring::secrets::random_secret_key;
 pub use dnc_lists::import::{ImportOptions, ready};
-pub use dnc_optouts::exempt::check_exemption;
 pub use dnc_read::route;
 pub use dnc_remote::SyncOptions;
 

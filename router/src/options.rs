@@ -51,10 +51,10 @@ pub struct Options {
     /// Bytes of memory for all requests in progress. One request may use a third of it. It is raised if `max_body_bytes` or a bulk
     /// limit needs more.
     pub max_request_memory_bytes: usize,
-    /// Concurrent scrubs of uploaded lead files.
-    pub max_scrubs: usize,
+    /// Concurrent uploads of lead, opt-out and exemption files.
+    pub max_uploads: usize,
     /// The size of one such file, also when it is unpacked.
-    pub max_scrub_bytes: u64,
+    pub max_upload_bytes: u64,
     /// Connections at once, over both APIs; more are closed.
     pub max_connections: usize,
     /// How long the head of an HTTP request may take to arrive, and a connection may be idle before it, milliseconds. Longer than
@@ -190,8 +190,8 @@ impl Default for Options {
             max_body_bytes: 1 << 20,
             max_in_flight: 4_096,
             max_request_memory_bytes: 384 << 20,
-            max_scrubs: 4,
-            max_scrub_bytes: 2 << 30,
+            max_uploads: 4,
+            max_upload_bytes: 2 << 30,
             max_connections: 10_000,
             // nginx and the balancers of clouds close after 60 s.
             header_read_ms: 90_000,
@@ -240,8 +240,8 @@ impl Options {
             ("max_body_bytes", self.max_body_bytes as u64, 64 << 20),
             ("max_in_flight", self.max_in_flight as u64, 1_000_000),
             ("max_request_memory_bytes", self.max_request_memory_bytes as u64, 1 << 40),
-            ("max_scrubs", self.max_scrubs as u64, 64),
-            ("max_scrub_bytes", self.max_scrub_bytes, 1 << 40),
+            ("max_uploads", self.max_uploads as u64, 64),
+            ("max_upload_bytes", self.max_upload_bytes, 1 << 40),
             ("max_connections", self.max_connections as u64, 1_000_000),
             ("header_read_ms", self.header_read_ms, 600_000),
             ("max_connection_age_s", self.max_connection_age_s, 7 * 24 * 3_600),

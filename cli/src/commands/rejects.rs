@@ -1,10 +1,12 @@
 //! The file of lines that did not load: they hold personal data, so only its owner can read it.
 
 use std::fs::{File, OpenOptions};
+use std::io::{BufWriter, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
+use dnc_optouts::file::RejectTable;
 
 use crate::output;
 
@@ -23,6 +25,42 @@ pub fn check(path: &Path, read: &[PathBuf]) -> Result<()> {
 pub fn create(path: &Path) -> Result<File> {
     output::open(path, OpenOptions::new().write(true).create(true).truncate(true).mode(0o600))
         .with_context(|| format!("cannot write {}", path.display()))
+}
+
+/// The file of `--rejects`. It is created with the first rejected row.
+pub struct RejectFile {
+    path: Option<PathBuf>,
+    file: Option<BufWriter<File>>,
+    table: RejectTable,
+}
+
+impl RejectFile {
+    /// Without a path, rows are discarded.
+    pub fn new(path: Option<PathBuf>) -> Self {
+        Self { table: RejectTable::new(if path.is_some() { usize::MAX } else { 0 }), path, file: None }
+    }
+
+    /// Writes the rows that `fill` adds, and returns its result.
+    pub fn add<T>(&mut self, fill: impl FnOnce(&mut RejectTable) -> T) -> Result<T> {
+        let result = fill(&mut self.table);
+        let text = self.table.take();
+        if let Some(path) = self.path.as_ref().filter(|_| !text.is_empty()) {
+            let file = match &mut self.file {
+                Some(file) => file,
+                none => none.insert(BufWriter::new(create(path)?)),
+            };
+            file.write_all(&text).with_context(|| format!("cannot write {}", path.display()))?;
+        }
+        Ok(result)
+    }
+
+    /// Flushes the file, if there is one, and prints where it is.
+    pub fn finish(self) -> Result<()> {
+        let Some((path, mut file)) = self.path.zip(self.file) else { return Ok(()) };
+        file.flush().with_context(|| format!("cannot write {}", path.display()))?;
+        output::note(format_args!("wrote {} rejected lines to {}", self.table.rows, path.display()));
+        Ok(())
+    }
 }
 
 #[cfg(test)]

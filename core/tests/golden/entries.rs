@@ -56,6 +56,7 @@ pub fn suppression() -> Suppression {
         origin: Origin::Company,
         added_ms: 1_800_000_000_000,
         expires_ms: Some(1_900_000_000_000),
+        requested_ms: None,
         verified_ms: 1_800_000_000_001,
         details: details.encode_to_vec(),
     }

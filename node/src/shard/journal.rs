@@ -94,9 +94,9 @@ fn walk(
 
 /// That an opt-out stands. Its details were read before it was taken, so nothing is lost by the default.
 pub fn suppressed(registry: RegistryId, suppression: &Suppression) -> Event {
-    let Suppression { scope, origin, added_ms, expires_ms, .. } = suppression.clone();
+    let Suppression { scope, origin, added_ms, requested_ms, expires_ms, .. } = suppression.clone();
     let added_by = said(suppression).unwrap_or_default().added_by;
-    Event::Suppressed { registry, scope, origin, added_ms, expires_ms, added_by }
+    Event::Suppressed { registry, scope, origin, added_ms, requested_ms, expires_ms, added_by }
 }
 
 /// The same for an exemption.

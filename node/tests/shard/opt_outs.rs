@@ -41,6 +41,33 @@ fn lifting(lone: &Lone, i: u64) -> Vec<u128> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_old_request_leaves_later_exemptions_alone_from_level_5() {
+    let folder = tempfile::tempdir().expect("folder");
+    let lone = Lone::start(folder.path()).await;
+    // Requested on 2026-01-01, and entered on 2026-06-01.
+    let old = |i, id| {
+        let suppression =
+            Suppression { requested_ms: Some(1_767_225_600_000), added_ms: 1_780_272_000_000, ..suppression(id) };
+        ShardCommand::Suppress(Addition { suppression, ..addition(i, id) })
+    };
+    let of = |id, since| Exemption { since, ..exemption(id) };
+    for (i, first) in [(1, 10), (2, 20)] {
+        lone.write(grant(i, of(first, date(2026, 1, 1)))).await;
+        lone.write(grant(i, of(first + 1, date(2026, 1, 2)))).await;
+    }
+    lone.write(ShardCommand::Level5(Box::new(old(1, 8)))).await;
+    lone.write(ShardCommand::Sweep { now_ms: 1, limit: 100 }).await;
+    assert_eq!(lifting(&lone, 1), [11]);
+    lone.write(grant(1, of(12, date(2026, 3, 1)))).await;
+    assert_eq!(lifting(&lone, 1), [11, 12]);
+    let refused = ShardReply::Refused(ShardRefusal::OptedOut(date(2026, 1, 1)));
+    assert_eq!(lone.write(grant(1, of(13, date(2025, 12, 1)))).await, refused);
+    // Before level 5, a replica must reach the same state as one that does not know the field.
+    lone.write(old(2, 9)).await;
+    assert!(lifting(&lone, 2).is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_opt_out_ends_every_exemption_before_it_and_for_good() {
     let folder = tempfile::tempdir().expect("folder");
     let lone = Lone::start(folder.path()).await;

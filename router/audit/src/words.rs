@@ -100,19 +100,20 @@ pub fn event(event: &Event, catalog: &Catalog) -> Outcome {
         Outcome::of(name).with("reason", &removal.reason).with("removed_by", &removal.removed_by)
     };
     match event {
-        Event::Suppressed { registry, scope, origin, added_ms, expires_ms, added_by } => {
+        Event::Suppressed { registry, scope, origin, added_ms, requested_ms, expires_ms, added_by } => {
             let scope = match scope {
                 Scope::Tenant => "tenant".to_owned(),
                 Scope::Brand(name) => format!("brand {name}"),
                 Scope::Campaign(name) => format!("campaign {name}"),
             };
-            Outcome::of(SUPPRESSED)
+            let outcome = Outcome::of(SUPPRESSED)
                 .with("registry", name_of(catalog, *registry))
                 .with("scope", scope)
                 .with("origin", origin.as_str())
                 .with("added_at", time(*added_ms))
                 .with("expires_at", maybe(expires_ms.map(time)))
-                .with("added_by", added_by)
+                .with("added_by", added_by);
+            requested_ms.iter().fold(outcome, |outcome, ms| outcome.with("requested_at", time(*ms)))
         }
         Event::Released(removal) => ended(RELEASED, removal),
         Event::Verified => Outcome::of("opt_out_verified"),

@@ -2,6 +2,7 @@
 //! [`sweep`] ends those whose time has come.
 
 pub mod exempt;
+pub mod file;
 pub mod rules;
 pub mod suppress;
 pub mod sweep;

@@ -12,3 +12,4 @@ pub mod rest;
 mod scrub;
 pub mod state;
 mod subscriber;
+mod upload;

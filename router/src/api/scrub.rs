@@ -3,37 +3,20 @@
 use std::fs::File;
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
 
-use dnc_cluster::shares::{Account, Permit};
-use dnc_core::failure::{Failure, Invalid, Kind};
+use dnc_cluster::shares::Permit;
+use dnc_core::failure::{Failure, Invalid};
 use dnc_pipeline::{CallDetails, RequestContext};
 use dnc_proto::v1;
 use dnc_scrub::{CheckError, Checker, Mode, Preview, Results, Scrub};
 use futures::future::BoxFuture;
-use futures::{FutureExt, Stream, StreamExt};
+use futures::{FutureExt, Stream};
 use prost::bytes::Bytes;
-use tokio::io::AsyncWriteExt;
 
 use super::grpc::packed;
 use super::operations::{Call, Result};
 use super::state::State;
-
-/// The most text that an uploaded workbook may keep in the router's memory.
-const MAX_WORKBOOK_BYTES: u64 = 64 << 20;
-
-/// Why an upload was not accepted.
-#[derive(Debug, thiserror::Error)]
-pub enum UploadError {
-    #[error("too many scrubs are in progress on this router (max_scrubs); retry shortly")]
-    Busy(Duration),
-    #[error("the file is larger than {0} bytes (max_scrub_bytes); use `dnc scrub`, which does not upload it")]
-    TooLarge(u64),
-    #[error("the upload was interrupted; send the file again")]
-    Interrupted,
-    #[error("cannot store the upload: {0}")]
-    Spool(#[from] io::Error),
-}
+use super::upload::{self, Spooled};
 
 /// A lead file that has arrived completely.
 pub struct Upload {
@@ -59,16 +42,14 @@ impl Upload {
         header: v1::ScrubHeader,
         chunks: impl Stream<Item = Result<Bytes>> + Unpin,
     ) -> Result<Self> {
-        let mut scrub = settings(header, call.options.max_scrub_bytes)?;
+        let mut scrub = settings(header, call.options.max_upload_bytes)?;
         let Scrub { id, checked_by, brand, campaign, .. } = scrub.clone();
         let context = call.ticket.context(CallDetails { call_id: id, checked_by, brand, campaign })?;
         scrub.checked_by = match (scrub.checked_by.as_str(), context.audit_ids().key) {
             (name, "") | ("", name) => name.into(),
             (name, key) => format!("{name} ({key})"),
         };
-        let slot = call.scrub_slots.take(Account::Tenant(call.tenant()?), 1, &call.cluster.known().catalog);
-        let slot = slot.map_err(|why| UploadError::Busy(why.retry_after))?;
-        let file = spool(call, chunks).await?;
+        let Spooled { file, slot } = upload::spool(call, chunks).await?;
         Ok(Self { state: call.state.clone(), scrub, context, file, slot })
     }
 
@@ -110,7 +91,6 @@ async fn blocking<T: Send + 'static>(
 
 fn settings(header: v1::ScrubHeader, max_bytes: u64) -> std::result::Result<Scrub, Invalid> {
     let v1::ScrubHeader { file_name, csv_column, checked_by, brand, campaign, verbatim, .. } = header;
-    Invalid::limit("file_name", &file_name, 255)?;
     Invalid::limit("csv_column", &csv_column, 256)?;
     let mode = match (header.blank_blocked, header.annotate) {
         (true, true) => return Err(Invalid::new("blank_blocked", "cannot be combined with annotate")),
@@ -118,33 +98,9 @@ fn settings(header: v1::ScrubHeader, max_bytes: u64) -> std::result::Result<Scru
         (false, true) => Mode::Annotate,
         (false, false) => Mode::Split,
     };
-    let default_country = u16::try_from(header.default_country.max(1)).ok().filter(|code| *code <= 999);
-    let reading = dnc_files::Options {
-        csv_column: Some(csv_column).filter(|columns| !columns.is_empty()),
-        default_country: default_country.ok_or_else(|| Invalid::new("default_country", "must be at most 999"))?,
-        max_bytes,
-        max_workbook_bytes: MAX_WORKBOOK_BYTES,
-        ..dnc_files::Options::default()
-    };
-    let file_name = if file_name.is_empty() { "upload".into() } else { file_name };
+    let (file_name, reading) = upload::settings(file_name, header.default_country, max_bytes)?;
+    let reading = dnc_files::Options { csv_column: Some(csv_column).filter(|columns| !columns.is_empty()), ..reading };
     Ok(Scrub { id: dnc_scrub::new_id(), file_name, reading, mode, verbatim, checked_by, brand, campaign })
-}
-
-async fn spool(call: &Call, mut chunks: impl Stream<Item = Result<Bytes>> + Unpin) -> Result<File> {
-    let (max, idle) = (call.options.max_scrub_bytes, Duration::from_secs(call.options.import.idle_s));
-    let mut file =
-        tokio::fs::File::from_std(tempfile::tempfile_in(&call.options.spool_dir).map_err(UploadError::Spool)?);
-    let mut bytes = 0;
-    while let Some(chunk) = tokio::time::timeout(idle, chunks.next()).await.map_err(|_| UploadError::Interrupted)? {
-        let chunk = chunk?;
-        bytes += chunk.len() as u64;
-        if bytes > max {
-            return Err(UploadError::TooLarge(max).into());
-        }
-        file.write_all(&chunk).await.map_err(UploadError::Spool)?;
-    }
-    file.flush().await.map_err(UploadError::Spool)?;
-    Ok(file.into_std().await)
 }
 
 impl Checker for PipelineChecker {
@@ -158,19 +114,5 @@ impl Checker for PipelineChecker {
             }
         }
         .boxed()
-    }
-}
-
-impl Failure for UploadError {
-    fn kind(&self) -> Kind {
-        match self {
-            Self::Busy(_) => Kind::Exhausted,
-            Self::TooLarge(_) | Self::Interrupted => Kind::Invalid,
-            Self::Spool(_) => Kind::Unavailable,
-        }
-    }
-
-    fn retry_after(&self) -> Option<Duration> {
-        if let Self::Busy(wait) = self { Some(*wait) } else { None }
     }
 }

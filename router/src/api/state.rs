@@ -74,8 +74,8 @@ pub struct Services {
     pub counting: CheckCounters,
     /// Syncs.
     pub syncs: Syncs,
-    /// The scrubs that may run concurrently.
-    pub scrub_slots: Arc<Shares>,
+    /// The uploads that may be processed concurrently.
+    pub upload_slots: Arc<Shares>,
     /// Limits.
     pub options: Arc<Options>,
     /// Says that the router stops: what could go on for long ends.
@@ -114,7 +114,7 @@ impl State {
             rules: Rules::new(cluster.clone()),
             operators: Operators::new(cluster.clone()),
             backups: Backups::new(cluster.clone(), lists, options.backup.clone(), stop.clone()),
-            scrub_slots: Shares::new(options.max_scrubs),
+            upload_slots: Shares::new(options.max_uploads),
             counting,
             exemptions,
             imports,

@@ -38,4 +38,5 @@ mod tls;
 mod traces;
 mod two_routers;
 mod upgrade;
+mod uploads;
 mod voters;

@@ -5,21 +5,22 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result, bail};
 use dnc_client::{Client, Error};
+use dnc_optouts::file::ColumnMapping;
+use dnc_optouts::file::exemptions::{self, Contents, ReadOptions, Row};
+use dnc_optouts::file::replace::{self, LeftOut};
 use dnc_proto::v1::{BulkExemptionsResponse, BulkGrantExemptionsRequest, GrantExemptionRequest, WriteOutcome};
 use futures::{StreamExt, stream};
-use jiff::tz::TimeZone;
-use jiff::{ToSpan, Zoned};
+use jiff::Zoned;
 use serde_json::json;
-use tokio::task::spawn_blocking;
 
 use super::Ground;
-use super::replace::{self, LeftOut};
-use super::rows::{self, Contents, ReadOptions, Row};
+use super::search::RemoteExemptions;
 use crate::args::{Caller, Output};
 use crate::commands::encryption::refuse_encrypted;
-use crate::commands::suppress::IN_PART;
+use crate::commands::rejects::RejectFile;
 use crate::commands::suppress::parts::{PATIENCE, count_all, unless_stopped};
 use crate::commands::suppress::size::PartSize;
+use crate::commands::suppress::{IN_PART, lines};
 use crate::commands::{bar, client, explain, rejects};
 use crate::{output, shutdown};
 
@@ -39,6 +40,9 @@ pub struct Import {
     /// Basis for the dates in the `since` column, for rows without a `ground` value.
     #[arg(long, visible_alias = "basis", value_name = "BASIS", value_enum)]
     ground: Option<Ground>,
+    /// Read a column of another name as a field, such as purchase_date=Closed. Repeatable.
+    #[arg(long, value_name = "FIELD=COLUMN")]
+    column: Vec<ColumnMapping>,
     /// Ignore a column that has no bearing on who may be called. Repeatable.
     #[arg(long, value_name = "NAME")]
     ignore_column: Vec<String>,
@@ -99,37 +103,20 @@ impl Import {
         if let Some(path) = &self.rejects {
             rejects::check(path, std::slice::from_ref(&self.file))?;
         }
-        let now = Zoned::now();
-        // It may take so long until the last row is in.
-        let begins = now.timestamp() + 1.hour();
-        let today = now.date().max(now.with_time_zone(TimeZone::UTC).date());
-        let only = self.replace.then(|| self.source.clone());
-        let (file, asked) = (
-            self.file.clone(),
-            ReadOptions {
-                usual: usual.clone(),
-                ignored: self.ignore_column.clone(),
-                only,
-                today,
-                begins,
-                default_country: self.default_country,
-                rejects: self.rejects.clone(),
-            },
-        );
-        let Contents { rows, ended: over, fault, unreadable } =
-            spawn_blocking(move || rows::read(&file, &asked)).await?.inspect_err(|_| {
-                if self.replace {
-                    output::warning("no withdrawal was applied: all exemptions of this source are STILL IN FORCE");
-                }
-            })?;
-        if over > 0 {
-            output::note(format_args!("{} rows have expired and are treated as absent", output::thousands(over)));
-        }
+        let mut asked = ReadOptions::new(usual.clone(), self.replace.then(|| self.source.clone()), &Zoned::now());
+        (asked.ignored, asked.mappings) = (self.ignore_column.clone(), self.column.clone());
+        asked.reading.default_country = self.default_country;
+        let Contents { rows, fault, unreadable, .. } = self.read(&asked).inspect_err(|_| {
+            if self.replace {
+                output::warning("no withdrawal was applied: all exemptions of this source are STILL IN FORCE");
+            }
+        })?;
+        let store = RemoteExemptions(&client);
         let (mut left_out, mut doubt) = (LeftOut::default(), None);
         if self.replace {
-            left_out = replace::left_out(&client, &self.source, &rows, &unreadable).await?;
+            left_out = replace::left_out(&store, &self.source, &rows, &unreadable).await?;
             doubt =
-                if self.force || self.withdrawals_only { None } else { left_out.doubt(&client, &self.source).await? };
+                if self.force || self.withdrawals_only { None } else { left_out.doubt(&store, &self.source).await? };
         }
         let exit_code = ExitCode::from(if fault.is_some() { IN_PART } else { 0 });
         match fault {
@@ -145,7 +132,7 @@ impl Import {
             bail!("{doubt}: nothing was changed; pass --force if this is intended{}", left_out.warning());
         }
         // First, so that at no time more is exempt than one of the two files says.
-        let ended = left_out.end(&client, &self.source, &self.granted_by).await?;
+        let ended = left_out.end(&store, &self.source, &self.granted_by).await?;
         if self.withdrawals_only {
             match self.caller.output {
                 Output::Text => {
@@ -156,6 +143,18 @@ impl Import {
             return Ok(exit_code);
         }
         self.send(&client, &rows, &usual, ended).await
+    }
+
+    /// Reads the file, prints how, and writes its invalid rows.
+    fn read(&self, asked: &ReadOptions) -> Result<Contents> {
+        let ((name, file), mut rejects) = (lines::open(&self.file)?, RejectFile::new(self.rejects.clone()));
+        let contents = rejects.add(|table| exemptions::read(&name, file, asked, table))??;
+        let columns: Vec<String> =
+            contents.columns.iter().map(|(name, meaning)| format!("{name} = {meaning}")).collect();
+        output::note(format_args!("read as: {}", columns.join("; ")));
+        contents.notes.iter().for_each(output::note);
+        rejects.finish()?;
+        Ok(contents)
     }
 
     async fn send(&self, client: &Client, rows: &[Row], usual: &GrantExemptionRequest, ended: u64) -> Result<ExitCode> {
@@ -182,7 +181,7 @@ impl Import {
         bar.finish_and_clear();
         if self.replace && outcome.is_ok() && !stop.is_cancelled() {
             // Another import of the source may have run beside this one.
-            match replace::left_out(&client, &self.source, rows, &Default::default()).await {
+            match replace::left_out(&RemoteExemptions(&client), &self.source, rows, &Default::default()).await {
                 Ok(now) => (tally.left, tally.gone) = (now.count(), tally.exempted.saturating_sub(now.known())),
                 Err(why) => outcome = Err(why.context("cannot confirm that the source now matches the file")),
             }

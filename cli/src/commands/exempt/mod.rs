@@ -1,12 +1,8 @@
 //! `dnc exempt`: why a number may be called although a federal or state registry lists it.
 //!
-//! Below is one number; `import` takes the `rows` of a file, perhaps to `replace` what it said before, and `search` finds
-//! and exports.
+//! Below is one number; `import` sends a file, and `search` finds and exports.
 
-mod columns;
 mod import;
-mod replace;
-mod rows;
 mod search;
 
 use std::process::ExitCode;

@@ -7,7 +7,10 @@ use std::process::ExitCode;
 use anyhow::{Context, Result};
 use dnc_client::Client;
 use dnc_files::spreadsheet::harmless;
-use dnc_proto::v1::{Exemption, SearchExemptionsRequest};
+use dnc_optouts::file::replace::{ExemptionStore, pages};
+use dnc_proto::v1::{
+    BulkRevokeExemptionsRequest, Exemption, SearchExemptionsRequest, SearchExemptionsResponse, WriteOutcome,
+};
 use serde_json::{Value, json};
 
 use super::{Ground, table};
@@ -65,18 +68,17 @@ impl Of {
     }
 }
 
-/// Gives each page of what is found, until `each` has seen enough.
-pub async fn pages(
-    client: &Client,
-    mut question: SearchExemptionsRequest,
-    mut each: impl FnMut(Vec<Exemption>) -> Result<ControlFlow<()>>,
-) -> Result<()> {
-    loop {
-        let page = client.search_exemptions(question.clone()).await.map_err(explain)?;
-        if each(page.exemptions)?.is_break() || page.cursor.is_empty() {
-            return Ok(());
-        }
-        question.cursor = page.cursor;
+/// The exemptions of a client's tenant.
+pub struct RemoteExemptions<'a>(pub &'a Client);
+
+impl ExemptionStore for RemoteExemptions<'_> {
+    async fn search(&self, request: SearchExemptionsRequest) -> Result<SearchExemptionsResponse> {
+        self.0.search_exemptions(request).await.map_err(explain)
+    }
+
+    async fn revoke(&self, request: BulkRevokeExemptionsRequest) -> Result<usize> {
+        let results = self.0.bulk_revoke_exemptions(request).await.map_err(explain)?.results;
+        Ok(results.iter().filter(|result| result.outcome() != WriteOutcome::Acknowledged).count())
     }
 }
 
@@ -113,7 +115,7 @@ impl Export {
             out.write(&full.into_inner().context("failed to write the exemptions")?)?;
             Ok(ControlFlow::Continue(()))
         };
-        pages(&client, self.of.question(), page).await.context("the export is incomplete")?;
+        pages(&RemoteExemptions(&client), self.of.question(), page).await.context("the export is incomplete")?;
         let Some(path) = out.finish()? else { return Ok(ExitCode::SUCCESS) };
         match self.caller.output {
             Output::Json | Output::Jsonl => {

@@ -30,6 +30,9 @@ pub struct EntryFlags {
     /// Free-text notes.
     #[arg(long, value_name = "TEXT", default_value = "")]
     notes: String,
+    /// When the consumer asked, if that was before now, such as 2026-01-31. Exemptions with a later date stay valid.
+    #[arg(long, value_name = "DATE", default_value = "")]
+    requested_at: String,
     /// When the opt-out expires, such as 2027-01-31T12:00:00Z. By default, it never expires.
     #[arg(long, value_name = "TIME", default_value = "", conflicts_with = "expires_in")]
     expires_at: String,
@@ -136,6 +139,7 @@ impl EntryFlags {
             scope,
             metadata: self.metadata.iter().cloned().collect::<HashMap<_, _>>(),
             force: self.force,
+            requested_at: self.requested_at.clone(),
         }
     }
 }

@@ -6,7 +6,7 @@
 mod bulk;
 mod carry;
 mod entry;
-mod lines;
+pub(super) mod lines;
 mod name;
 pub(super) mod parts;
 mod preview;

@@ -9,6 +9,7 @@ use std::time::UNIX_EPOCH;
 
 use anyhow::{Context, Result};
 use dnc_files::Options;
+use dnc_optouts::file::ColumnMapping;
 use dnc_proto::v1::AddSuppressionRequest;
 use prost::Message;
 use sha2::{Digest, Sha256};
@@ -17,8 +18,15 @@ use uuid::Uuid;
 use super::size::PartSize;
 
 /// The id of a file whose numbers are added with these words. `longest` is the bytes of its longest row.
-pub fn of(path: &Path, longest: usize, usual: &AddSuppressionRequest, options: &Options) -> Result<Uuid> {
+pub fn of(
+    path: &Path,
+    longest: usize,
+    usual: &AddSuppressionRequest,
+    options: &Options,
+    mappings: &[ColumnMapping],
+) -> Result<Uuid> {
     let mut hash = words(usual);
+    mappings.iter().for_each(|mapping| hash.update(format!("{}={}\n", mapping.field, mapping.column)));
     // The defaults add nothing, so that an upload from an earlier release can be resumed.
     if options.csv_column.is_some() || options.default_country != 1 {
         let columns = options.csv_column.as_deref().unwrap_or_default();
@@ -69,13 +77,18 @@ fn words(usual: &AddSuppressionRequest) -> Sha256 {
         scope,
         metadata,
         force: _,
+        requested_at,
     } = usual;
     let expires_in = expires_in.map_or_else(String::new, |seconds| seconds.to_string());
     let texts = [registry, reason, added_by, origin, source, consumer_name, notes, expires_at, &expires_in, scope];
     let metadata: BTreeMap<&String, &String> = metadata.iter().collect();
     let mut hash = Sha256::new();
     hash.update(b"dnc suppress bulk-add 1");
-    for text in texts.into_iter().chain(metadata.into_iter().flat_map(|(key, value)| [key, value])) {
+    for text in texts
+        .into_iter()
+        .chain(Some(requested_at).filter(|date| !date.is_empty()))
+        .chain(metadata.into_iter().flat_map(|(key, value)| [key, value]))
+    {
         hash.update((text.len() as u64).to_be_bytes());
         hash.update(text);
     }
@@ -89,13 +102,13 @@ mod tests {
     use super::*;
 
     fn id_of(path: &Path, longest: usize, usual: &AddSuppressionRequest) -> Result<Uuid> {
-        of(path, longest, usual, &Options::default())
+        of(path, longest, usual, &Options::default(), &[])
     }
 
     #[test]
     fn another_column_or_country_is_another_request() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        let id = |options: Options| of(file.path(), 0, &AddSuppressionRequest::default(), &options).unwrap();
+        let id = |options: Options| of(file.path(), 0, &AddSuppressionRequest::default(), &options, &[]).unwrap();
         assert_ne!(id(Options::default()), id(Options { default_country: 44, ..Options::default() }));
         assert_ne!(id(Options::default()), id(Options { csv_column: Some("2".into()), ..Options::default() }));
     }

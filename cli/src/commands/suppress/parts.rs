@@ -9,6 +9,8 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use dnc_client::{Client, Error};
 use dnc_files::{Options, Purpose};
+use dnc_optouts::file::Fields;
+use dnc_optouts::file::opt_outs::{Line, Survey};
 use dnc_proto::v1::SuppressionResult;
 use futures::{Stream, StreamExt, stream};
 use indicatif::ProgressBar;
@@ -17,11 +19,12 @@ use tokio_util::sync::CancellationToken;
 use tonic::Code;
 use uuid::Uuid;
 
-use super::lines::{self, Extent, Line, Lines, Rejects};
+use super::lines::{self, Lines};
 use super::size::PartSize;
 use super::tally::{BulkOperation, Tally, is_open};
 use super::{IN_PART, preview};
 use crate::args::Caller;
+use crate::commands::rejects::RejectFile;
 use crate::commands::{bar, client, explain, rejects};
 use crate::{output, shutdown};
 
@@ -69,7 +72,7 @@ type Answered = Option<Result<Vec<SuppressionResult>, Error>>;
 /// A file on its way.
 struct Run<'a> {
     tally: Tally,
-    rejects: Option<Rejects>,
+    rejects: RejectFile,
     bar: &'a ProgressBar,
     /// Whether a batch was invalid, so that a retry would fail again.
     is_rejected: bool,
@@ -94,22 +97,29 @@ impl Bulk {
         deed: BulkOperation,
         file: &Path,
         options: &Options,
-        own_id: impl FnOnce(Extent) -> Result<Option<Uuid>>,
-        send: impl AsyncFn(&Client, &[Line], String) -> Result<Vec<SuppressionResult>, Error>,
+        mut fields: Option<Fields>,
+        own_id: impl FnOnce(Survey) -> Result<Option<Uuid>>,
+        send: impl AsyncFn(&Client, Option<&Fields>, &[Line], String) -> Result<Vec<SuppressionResult>, Error>,
     ) -> Result<ExitCode> {
         if let Some(path) = &self.rejects {
             rejects::check(path, &[file.to_owned()])?;
         }
         if self.dry_run {
-            let extent = lines::check(file, options, self.partial, self.rejects.clone()).await?;
-            let (valid, stores_fields) = (extent.numbers - extent.invalid, options.purpose == Purpose::List);
-            preview::print(self.caller.output, &extent.tables, valid, extent.invalid, stores_fields)?;
-            return Ok(ExitCode::from(if extent.invalid == 0 { 0 } else { IN_PART }));
+            let survey = lines::check(file, options, fields.as_mut(), self.partial, self.rejects.clone())?;
+            preview::print(self.caller.output, &survey)?;
+            return Ok(ExitCode::from(if survey.invalid == 0 { 0 } else { IN_PART }));
         }
         let can_be_read_again =
             std::fs::metadata(file).with_context(|| format!("cannot read {}", file.display()))?.is_file();
         let extent = match can_be_read_again {
-            true => Some(lines::check(file, options, self.partial, self.rejects.clone()).await?),
+            // With --partial, the rejected lines are written while the file is sent.
+            true => Some(lines::check(
+                file,
+                options,
+                fields.as_mut(),
+                self.partial,
+                self.rejects.clone().filter(|_| !self.partial),
+            )?),
             false if self.partial => None,
             false => anyhow::bail!(
                 "{} is not a regular file and cannot be validated first: save it to a file, or pass --partial",
@@ -129,7 +139,7 @@ impl Bulk {
         let bar = bar::numbers(numbers);
         let mut run = Run {
             tally: Tally::default(),
-            rejects: self.rejects.clone().map(Rejects::new),
+            rejects: RejectFile::new(self.rejects.clone()),
             bar: &bar,
             is_rejected: false,
         };
@@ -143,7 +153,7 @@ impl Bulk {
             let client = if in_vain.load(Ordering::Relaxed) { &usual } else { &patient };
             let answered = match part.lines.is_empty() {
                 true => Some(Ok(Vec::new())),
-                false => unless_stopped(&stop, send(client, &part.lines, part.id.to_string())).await,
+                false => unless_stopped(&stop, send(client, fields.as_ref(), &part.lines, part.id.to_string())).await,
             };
             in_vain.store(matches!(&answered, Some(Ok(results)) if results.iter().any(is_open)), Ordering::Relaxed);
             anyhow::Ok((part, answered))
@@ -151,7 +161,7 @@ impl Bulk {
         let count = |answered: Result<_>| answered.and_then(|(part, came)| run.count(part, came));
         let done = count_all(answers, PartSize::of(base), &halt, count).await;
         bar.finish_and_clear();
-        run.rejects.map_or(Ok(()), Rejects::finish)?;
+        run.rejects.finish()?;
         run.tally.print(deed, self.caller.output, base, numbers)?;
         done.map_err(|why| match run.is_rejected {
             true => why.context("the upload was rejected; fix the file, or pass --partial to skip the invalid rows"),

@@ -1,24 +1,16 @@
 //! `--dry-run`: what each column of a file means, and how many numbers it has.
 
 use anyhow::Result;
-use dnc_files::ReadAs;
+use dnc_optouts::file::opt_outs::Survey;
 use serde_json::json;
 
-use super::bulk::is_stored;
 use crate::args::Output;
 use crate::output;
 
-/// Prints the preview. `stores_fields` is whether columns such as `reason` are stored.
-pub fn print(how: Output, tables: &[ReadAs], numbers: u64, invalid: u64, stores_fields: bool) -> Result<()> {
-    let mut columns = Vec::new();
-    for (name, meaning) in tables.iter().flat_map(|table| &table.meanings) {
-        let meaning = match meaning.as_str() {
-            "" if stores_fields && is_stored(name) => "stored with the opt-out",
-            "" => "not used",
-            meaning => meaning,
-        };
-        columns.push(vec![name.clone(), meaning.to_owned()]);
-    }
+/// Prints the preview.
+pub fn print(how: Output, survey: &Survey) -> Result<()> {
+    let columns: Vec<_> = survey.columns.iter().map(|(name, meaning)| vec![name.clone(), meaning.clone()]).collect();
+    let (numbers, invalid) = (survey.numbers - survey.invalid, survey.invalid);
     if how != Output::Text {
         let columns: Vec<_> = columns.iter().map(|column| json!({ "name": column[0], "meaning": column[1] })).collect();
         return output::json(&json!({ "columns": columns, "numbers": numbers, "invalid": invalid }));

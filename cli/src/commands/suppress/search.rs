@@ -75,6 +75,8 @@ impl Search {
 fn table(found: &[Suppression]) -> Result<()> {
     let is_removed = found.iter().any(|entry| entry.removal.is_some());
     let mut head = vec!["NUMBER", "REGISTRY", "SCOPE", "ADDED", "BY", "EXPIRES", "VERIFIED", "ENTRY"];
+    let has_date = found.iter().any(|entry| !entry.requested_at.is_empty());
+    head.extend(has_date.then_some("REQUESTED"));
     head.extend(if is_removed { vec!["REMOVED", "BY", "WHY"] } else { vec!["REASON"] });
     let row = |entry: &Suppression| {
         let mut row = vec![
@@ -87,6 +89,7 @@ fn table(found: &[Suppression]) -> Result<()> {
             entry.last_verified_at.clone(),
             entry.suppression_id.clone(),
         ];
+        row.extend(has_date.then(|| plain(&entry.requested_at)));
         match &entry.removal {
             Some(removal) => {
                 row.extend([removal.removed_at.clone(), plain(&removal.removed_by), plain(&removal.reason)]);

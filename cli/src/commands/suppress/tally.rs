@@ -1,12 +1,13 @@
 //! What came of the lines of a file, counted and printed.
 
 use anyhow::Result;
+use dnc_optouts::file::opt_outs::Line;
 use dnc_proto::v1::{SuppressionResult, WriteOutcome};
 use serde_json::json;
 use uuid::Uuid;
 
-use super::lines::{Line, Rejects};
 use crate::args::Output;
+use crate::commands::rejects::RejectFile;
 use crate::output;
 
 /// Failed lines that are printed before the rest is only counted.
@@ -44,7 +45,7 @@ pub fn is_open(result: &SuppressionResult) -> bool {
 
 impl Tally {
     /// Counts what a router says of a line.
-    pub fn add(&mut self, line: &Line, result: SuppressionResult, rejects: &mut Option<Rejects>) -> Result<()> {
+    pub fn add(&mut self, line: &Line, result: SuppressionResult, rejects: &mut RejectFile) -> Result<()> {
         self.removed += result.removed;
         self.kept += result.kept;
         let (count, word) = match result.outcome() {
@@ -61,7 +62,7 @@ impl Tally {
     }
 
     /// Counts a line that has no number and should.
-    pub fn add_unread(&mut self, line: &Line, why: String, rejects: &mut Option<Rejects>) -> Result<()> {
+    pub fn add_unread(&mut self, line: &Line, why: String, rejects: &mut RejectFile) -> Result<()> {
         self.refused += 1;
         self.name(line, "not read", why, rejects)
     }
@@ -80,10 +81,8 @@ impl Tally {
         self.refused + self.not_done + self.unknown
     }
 
-    fn name(&mut self, line: &Line, word: &'static str, why: String, rejects: &mut Option<Rejects>) -> Result<()> {
-        if let Some(rejects) = rejects {
-            rejects.add(line, &why)?;
-        }
+    fn name(&mut self, line: &Line, word: &'static str, why: String, rejects: &mut RejectFile) -> Result<()> {
+        rejects.add(|table| line.reject(table, &why))?;
         if self.open.len() < SHOWN {
             self.open.push((line.line, word, why));
         }
@@ -152,7 +151,7 @@ mod tests {
             [WriteOutcome::Acknowledged, WriteOutcome::Acknowledged, WriteOutcome::NotDone, WriteOutcome::Refused]
         {
             let result = SuppressionResult { outcome: outcome.into(), ..SuppressionResult::default() };
-            tally.add(&line, result, &mut None).unwrap();
+            tally.add(&line, result, &mut RejectFile::new(None)).unwrap();
         }
         tally.add_unanswered(2_000);
         let words = [

@@ -245,6 +245,7 @@ impl From<Suppression> for crate::suppression::Suppression {
             scope: then.scope,
             origin: then.origin,
             added_ms: then.added_ms,
+            requested_ms: None,
             expires_ms: then.expires_ms,
             verified_ms: then.verified_ms,
             details: SuppressionDetails { reason, source, added_by, consumer_name, notes, metadata }.encode_to_vec(),

@@ -34,7 +34,7 @@ pub(super) const NONE_STOOD: &str = "no exemption, but a revocation while none s
 /// The exemptions that the opt-outs of one command end: each of them once, whoever is named first.
 #[derive(Default)]
 pub(super) struct Ending {
-    seen: BTreeSet<(PhoneNumber, TenantId)>,
+    seen: BTreeSet<(PhoneNumber, TenantId, RequestId)>,
     /// How many each opt-out ended, if any.
     pub ended: Vec<(RequestId, u64)>,
 }
@@ -50,10 +50,13 @@ impl Ending {
         listed: &Suppression,
         draft: &mut Draft<'_, '_>,
     ) -> Result<(), ShardError> {
-        if !listed.origin.ends_exemptions() || !self.seen.insert((name.number, name.tenant)) {
+        if !listed.origin.ends_exemptions() {
             return Ok(());
         }
-        let standing = standing(loaded, (name.number, name.tenant))?;
+        let mut standing = standing(loaded, (name.number, name.tenant))?;
+        standing.retain(|(_, exemption)| {
+            listed.ends_exemption_of(exemption.since) && self.seen.insert((name.number, name.tenant, exemption.id))
+        });
         if !standing.is_empty() {
             self.ended.push((name.id, standing.len() as u64));
         }
@@ -223,7 +226,8 @@ impl Shard {
         let mut ended = 0;
         for (name, exemption) in page {
             let opt_outs = opt_outs(&loaded, name.number, name.tenant)?;
-            let last = opt_outs.into_iter().max_by_key(|one| (one.added_ms, one.id));
+            let earlier = opt_outs.into_iter().filter(|one| one.ends_exemption_of(exemption.since));
+            let last = earlier.max_by_key(|one| (one.added_ms, one.id));
             if let Some(opt_out) = last.filter(|opt_out| exemption.granted_ms <= opt_out.added_ms) {
                 let removal = removal(&opt_out, &exemption)?;
                 draft.end(name, exemption, removal);

@@ -172,7 +172,9 @@ impl Shard {
         let loaded = self.loaded()?;
         let mut draft = self.draft(tx).bundling(rules >= Rules::Level4);
         let mut ending = Ending::default();
-        for (name, suppression) in new {
+        for (name, mut suppression) in new {
+            // Replicas of an earlier release drop the field.
+            suppression.requested_ms = suppression.requested_ms.filter(|_| rules >= Rules::Level5);
             if rules >= Rules::Level4 {
                 ending.end(&loaded, name, &suppression, &mut draft)?;
             }

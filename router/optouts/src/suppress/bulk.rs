@@ -108,6 +108,7 @@ impl Suppressions {
         if !faults.is_empty() && !bulk.partial {
             return Err(Error::Malformed(faults));
         }
+        notes.extend(self.date_note(items.iter().any(|item| item.addition.suppression.requested_ms.is_some())).await);
         let written = self.write_items(tenant, request, items, deadline).await;
         let place = |at: u64| usize::try_from(at).expect("a position");
         for (at, outcome) in written.outcomes {

@@ -37,6 +37,7 @@ pub fn read(
     }
     let entry = Suppression {
         scope: scope(&asked.scope)?,
+        requested_ms: requested(&asked.requested_at, now_ms)?,
         expires_ms,
         details: limits::suppression(&asked.take_details())?,
         ..Suppression::new(id, tenant, origin, now_ms)
@@ -54,6 +55,7 @@ pub fn shown(entry: Entry, registry: &str) -> v1::Suppression {
         scope: shown_scope(&suppression.scope),
         origin: suppression.origin.as_str().into(),
         added_at: shown_time(suppression.added_ms),
+        requested_at: suppression.requested_ms.map_or_else(String::new, shown_time),
         expires_at: suppression.expires_ms.map_or_else(String::new, shown_time),
         last_verified_at: shown_time(suppression.verified_ms),
         removal: entry.removal.map(shown_removal),
@@ -91,6 +93,21 @@ pub fn time(field: &'static str, text: &str) -> Result<u64, Invalid> {
     let bad = || Invalid::new(field, "must be an RFC 3339 time in 1970 or later, such as 2027-01-31T12:00:00Z");
     let time: Timestamp = text.parse().map_err(|_| bad())?;
     u64::try_from(time.as_millisecond()).map_err(|_| bad())
+}
+
+/// When a person asked for an opt-out that was added at `added_ms`. A date alone is midnight UTC.
+pub fn requested(text: &str, added_ms: u64) -> Result<Option<u64>, Invalid> {
+    const FIELD: &str = "requested_at";
+    if text.is_empty() {
+        return Ok(None);
+    }
+    let ms = time(FIELD, text).or_else(|_| time(FIELD, &format!("{text}T00:00:00Z")));
+    match ms.map_err(|_| Invalid::new(FIELD, "must be a date such as 2026-01-31, or an RFC 3339 time"))? {
+        ms if ms < DAY_MS => Err(Invalid::new(FIELD, "is a placeholder date; omit it")),
+        // East of UTC, it may be tomorrow already.
+        ms if ms > added_ms + DAY_MS => Err(Invalid::new(FIELD, "must not be in the future")),
+        ms => Ok(Some(ms.min(added_ms))),
+    }
 }
 
 /// A time as answers have it: RFC 3339, UTC.
@@ -237,6 +254,19 @@ mod tests {
             assert_eq!(read("", false, days(five) - 30), Ok(Some(now + LEAST_MS)));
         }
         assert_eq!(read("", false, days(3_000)), Ok(Some(now + 3_000 * DAY_MS)));
+    }
+
+    #[test]
+    fn a_request_date_is_a_day_or_a_time_and_never_after_the_entry() {
+        let now = time("now", "2026-06-01T20:00:00Z").expect("a time");
+        let read = |text| requested(text, now).map(|ms| ms.map(shown_time).unwrap_or_default());
+        assert_eq!(read(""), Ok(String::new()));
+        assert_eq!(read("2020-03-04"), Ok("2020-03-04T00:00:00Z".into()));
+        assert_eq!(read("2020-03-04T09:00:00-05:00"), Ok("2020-03-04T14:00:00Z".into()));
+        assert_eq!(read("2026-06-02"), Ok(shown_time(now)));
+        for bad in ["2026-06-03", "3/4/2020", "1970-01-01", "1900-01-01"] {
+            assert_eq!(read(bad).expect_err(bad).field, "requested_at");
+        }
     }
 
     #[test]

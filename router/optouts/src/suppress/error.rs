@@ -21,6 +21,9 @@ pub enum Error {
         .0.first().map_or(0, |fault| fault.position)
     )]
     Malformed(Vec<Fault>),
+    /// An uploaded file that cannot be applied; nothing was written.
+    #[error("{0}")]
+    File(String),
     /// No such registry, or that of another tenant.
     #[error("no registry has this name")]
     UnknownRegistry,
@@ -113,7 +116,7 @@ pub struct Fault {
 impl Failure for Error {
     fn kind(&self) -> Kind {
         match self {
-            Error::Invalid(_) | Error::Malformed(_) | Error::BadLine { .. } => Kind::Invalid,
+            Error::Invalid(_) | Error::Malformed(_) | Error::File(_) | Error::BadLine { .. } => Kind::Invalid,
             Error::UnknownRegistry => Kind::NotFound,
             Error::BulkRegistry(_) | Error::Closed(_) | Error::SeveralScopes(_) | Error::Early(_) => Kind::Precondition,
             Error::Refused(ShardRefusal::WrongShard | ShardRefusal::BadBatch(_) | ShardRefusal::BadRun)

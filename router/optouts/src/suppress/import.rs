@@ -174,6 +174,10 @@ impl Run<'_> {
         if items.is_empty() {
             return Ok(());
         }
+        let has_date = items.iter().any(|item| item.addition.suppression.requested_ms.is_some());
+        if self.rooms.date_note(has_date).await.is_some() {
+            return Err(self.stopped("the export has request dates, which need a cluster whose upgrade is finalized"));
+        }
         // A request of its own each time: the same text that is sent again after a removal is no repetition.
         let request = new_request();
         let written = self.rooms.write_items(self.tenant, request, items, Instant::now() + PATIENCE).await;

@@ -46,10 +46,12 @@ use dnc_cluster::shares::{Account, Permit, Shares};
 pub use self::batch::Outcome;
 pub use self::bulk::{BulkAnswer, BulkItem};
 pub use self::entry::{ends, number, request_id, scope, shown, shown_removal, shown_scope, shown_time, time};
+pub(crate) use self::entry::{read as read_addition, requested};
 pub use self::error::{Error, Fault};
 pub use self::import::MAX_PIECE;
 pub use self::records::Records;
 pub use self::room::BulkRoom;
+pub(crate) use self::text::csv_line;
 pub use self::text::{Format, Reader, read as read_entry};
 // What callers ask, by the names that it has here.
 pub use dnc_proto::v1::{

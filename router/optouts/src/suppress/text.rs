@@ -194,6 +194,7 @@ pub fn read(mut shown: Suppression, tenant: TenantId) -> Result<(PhoneNumber, Ke
         scope: entry::scope(&shown.scope)?,
         origin: entry::origin(&shown.origin)?,
         added_ms,
+        requested_ms: entry::requested(&shown.requested_at, added_ms)?,
         expires_ms: some(&shown.expires_at).then(|| time("expires_at", &shown.expires_at)).transpose()?,
         verified_ms: match shown.last_verified_at.as_str() {
             "" => added_ms,
@@ -209,7 +210,7 @@ fn past(field: &'static str, time_ms: u64, now_ms: u64) -> Result<(), Invalid> {
     if time_ms > now_ms + MAX_AHEAD_MS { Err(Invalid::new(field, "must not be in the future")) } else { Ok(()) }
 }
 
-fn csv_line(cells: impl Iterator<Item = impl AsRef<[u8]>>) -> Vec<u8> {
+pub(crate) fn csv_line(cells: impl Iterator<Item = impl AsRef<[u8]>>) -> Vec<u8> {
     let mut writer = csv::WriterBuilder::new().buffer_capacity(512).from_writer(Vec::new());
     writer.write_record(cells).expect("memory takes all, and there is one line");
     writer.into_inner().expect("memory takes all")
@@ -253,6 +254,7 @@ mod tests {
                 last_verified_at: entry::shown_time(ms),
                 metadata,
                 removal: None,
+                requested_at: if ends { entry::shown_time(ms / 2) } else { String::new() },
             },
         )
     }

@@ -15,6 +15,7 @@ mod scrub;
 mod services;
 mod stream;
 mod transfers;
+mod uploads;
 
 use dnc_proto::{REQUEST_ID_KEY, TENANT_KEY};
 use std::convert::Infallible;

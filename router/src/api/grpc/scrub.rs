@@ -17,7 +17,8 @@ use tracing::Instrument;
 
 use super::services::Responses;
 use crate::api::operations::{Call, Result};
-use crate::api::scrub::{Finished, Upload, UploadError};
+use crate::api::scrub::{Finished, Upload};
+use crate::api::upload::UploadError;
 
 const CHUNK_BYTES: usize = 256 << 10;
 /// Messages that wait for the client. Further progress events are dropped.

@@ -116,7 +116,7 @@ from_failures!(
     dnc_pipeline::Rejection,
     dnc_pipeline::TenantError,
     dnc_scrub::Error,
-    super::scrub::UploadError,
+    super::upload::UploadError,
     dnc_admin::backup::Error,
     dnc_admin::keys::Error,
     dnc_admin::operate::Error,

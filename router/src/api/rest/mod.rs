@@ -35,6 +35,7 @@ mod suppression_lists;
 mod sync;
 #[cfg(test)]
 mod tests;
+mod uploads;
 mod versions;
 mod webhooks;
 mod write_id;
@@ -124,6 +125,7 @@ fn long() -> Vec<OpenApiRouter<State>> {
         suppression_lists::long_routes(),
         import::routes(),
         scrub::routes(),
+        uploads::routes(),
         versions::routes(),
         sync::routes(),
         backups::routes(),

@@ -6,7 +6,7 @@ use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
 use dnc_proto::v1;
 use dnc_scrub::{Preview, Results};
-use futures::{StreamExt, TryStreamExt};
+use futures::StreamExt;
 use serde::Deserialize;
 use tokio_util::io::ReaderStream;
 use utoipa::IntoParams;
@@ -17,8 +17,9 @@ use super::openapi::TenantHeader;
 use super::problem::{Problem, parameter_problem};
 use super::read::Params;
 use crate::api::operations::Call;
-use crate::api::scrub::{Finished, Upload, UploadError};
+use crate::api::scrub::{Finished, Upload};
 use crate::api::state::State;
+use crate::api::upload::UploadError;
 
 const CHUNK_BYTES: usize = 256 << 10;
 
@@ -87,10 +88,6 @@ pub async fn scrub(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, Problem> {
-    if headers.get(header::CONTENT_TYPE).is_some_and(|it| it.as_bytes().to_ascii_lowercase().starts_with(b"multipart/"))
-    {
-        return Err(Problem::malformed("send the file itself as the body, not a form: curl --data-binary @leads.csv"));
-    }
     let ScrubParams { file_name, csv_column, default_country, blank_blocked, annotate, verbatim, .. } = params;
     let ScrubParams { checked_by, brand, campaign, dry_run, .. } = params;
     let header = v1::ScrubHeader {
@@ -104,7 +101,7 @@ pub async fn scrub(
         brand,
         campaign,
     };
-    let chunks = body.into_data_stream().map_err(|_| UploadError::Interrupted.into());
+    let chunks = super::uploads::chunks(&headers, body)?;
     let upload = Upload::receive(&call, header, chunks).await.map_err(parameter_problem)?;
     if dry_run {
         return Ok(Json(upload.preview().await.map_err(parameter_problem)?).into_response());

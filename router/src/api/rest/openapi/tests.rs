@@ -99,14 +99,17 @@ fn a_key_is_asked_for_wherever_a_repetition_would_do_more() {
     for (what, operation) in operations(&document) {
         // An import names its entries, a removed rule and erased words are gone; all else that is written is the same when written twice.
         let of_entries = ["suppression", "exemption", "rule"].iter().any(|tag| operation["tags"][0] == *tag);
-        let once = ["/suppression/import", "/dnc/erase"].iter().any(|end| what.ends_with(end))
+        let once = ["/suppression/import", "/exemptions/upload", "/dnc/erase"].iter().any(|end| what.ends_with(end))
             || what.starts_with("delete /api/v1/dnc/suppression/rules");
         let begins_plan = ["/apply", "/drain", "/nodes/{id}/replace", "post /api/v1/cluster/recovery"];
         let begins_plan = begins_plan.iter().any(|end| what.ends_with(end));
-        let writes = of_entries && !what.starts_with("get") && !once;
+        // A key is bound to a request's content before the request runs, so a streamed file takes a request ID instead.
+        let is_upload = what.contains("/suppression/upload");
+        let writes = of_entries && !what.starts_with("get") && !once && !is_upload;
         let parameters = operation["parameters"].as_array().expect("parameters");
         let has = |name: &str| parameters.iter().any(|parameter| parameter["name"] == name);
         assert_eq!(has("Idempotency-Key"), writes || begins_plan, "{what}");
+        assert!(!is_upload || has("request_id"), "{what}");
         assert!(!writes || has(TENANT_KEY), "{what}: a key holds for a tenant");
     }
 }

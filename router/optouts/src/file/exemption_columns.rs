@@ -5,7 +5,8 @@ use anyhow::{Result, bail, ensure};
 use dnc_core::exemption::Ground;
 use dnc_proto::v1::GrantExemptionRequest;
 
-use super::rows::ReadOptions;
+use super::exemptions::ReadOptions;
+use super::mapping::plain;
 
 /// Names of the phone column. The first two are preferred.
 const PHONE: [&str; 9] = [
@@ -40,19 +41,28 @@ pub enum Column {
     Nameless,
 }
 
-/// Names that differ only in case, spaces, hyphens and underscores are the same.
-fn plain(name: &str) -> String {
-    name.to_lowercase().replace([' ', '-', '_'], "")
-}
-
 /// The meaning of each column of a header.
 pub fn of(names: &[String], asked: &ReadOptions) -> Result<Vec<Column>> {
-    let plain_names: Vec<String> = names.iter().map(|name| plain(name)).collect();
+    let mut plain_names: Vec<String> = names.iter().map(|name| plain(name)).collect();
     // Before any name is shown: without a header, they are the names and numbers of people.
     let has_number = names.iter().any(|name| name.bytes().filter(u8::is_ascii_digit).count() >= 7);
+    const NO_HEADER: &str = "the first line must name the columns, such as phone_number,purchase_date";
+    ensure!(!has_number, NO_HEADER);
+    for mapping in &asked.mappings {
+        let is_field = PHONE.contains(&mapping.field.as_str())
+            || Column::named(&mapping.field).is_some_and(|column| !matches!(column, Column::Ignored));
+        ensure!(
+            is_field,
+            "--column: the field must be one that an exemption file has, such as phone_number or purchase_date"
+        );
+        let Some(at) = names.iter().position(|name| plain(name) == plain(&mapping.column)) else {
+            bail!("--column: the file has no column {:?}", mapping.column);
+        };
+        plain_names[at].clone_from(&mapping.field);
+    }
     ensure!(
-        !has_number && plain_names.iter().any(|name| PHONE.contains(&name.as_str())),
-        "the first line must name the columns, such as phone_number,purchase_date"
+        plain_names.iter().any(|name| PHONE.contains(&name.as_str())),
+        "{NO_HEADER}; for other names, pass --column phone_number=NAME"
     );
     if let Some(unknown) = asked.ignored.iter().find(|name| !plain_names.contains(&plain(name))) {
         bail!("--ignore-column {unknown:?}: the file has no such column");

@@ -2,35 +2,30 @@
 //! number must not exempt it.
 
 use std::collections::BTreeSet;
-use std::fs::File;
-use std::io::BufReader;
-use std::path::{Path, PathBuf};
+use std::io::{Read, Seek};
 
-use anyhow::{Context, Result, anyhow};
+use anyhow::{Context, Result, anyhow, ensure};
 use dnc_core::exemption::Ground;
 use dnc_core::number::PhoneNumber;
-use dnc_files::spreadsheet::{harmless, original};
-use dnc_files::{Dates, LineError, Options, REASON_COLUMN, is_placeholder_date, phone_number, table};
+use dnc_files::spreadsheet::original;
+use dnc_files::{Dates, LineError, Options, is_placeholder_date, phone_number, table};
 use dnc_proto::v1::GrantExemptionRequest;
-use jiff::Timestamp;
 use jiff::civil::Date;
+use jiff::tz::TimeZone;
+use jiff::{Timestamp, ToSpan, Zoned};
 use prost::Message;
 
-use super::columns::{self, Column};
-use crate::commands::rejects;
-use crate::output;
-
-/// Bad lines that are named.
-const NAMED: usize = 20;
-/// The most distinct dates that are examined to infer the order of day and month.
-const MAX_DATES: usize = 100_000;
+use super::exemption_columns::{self as columns, Column};
+use super::{ColumnMapping, MAX_DATES, NAMED, RejectTable};
+use crate::exempt::check_exemption;
 
 /// One exemption that a file says.
 pub struct Row {
+    /// Its first line in the file, counted from 1.
     pub line: u64,
-    pub number: PhoneNumber,
-    pub ground: Ground,
-    pub since: Date,
+    pub(super) number: PhoneNumber,
+    pub(super) ground: Ground,
+    pub(super) since: Date,
     /// Its time is over: it stands for no exemption.
     has_ended: bool,
     /// Where the row says more than its number and day.
@@ -41,8 +36,12 @@ pub struct Row {
 pub struct Contents {
     /// One for each number, ground and source.
     pub rows: Vec<Row>,
-    /// How many were left out since their time is over.
-    pub ended: u64,
+    /// The first invalid lines, and why.
+    pub first_invalid: Vec<(u64, String)>,
+    /// Each column's name and meaning.
+    pub columns: Vec<(String, String)>,
+    /// What was skipped, and why.
+    pub notes: Vec<String>,
     /// Why the file cannot be imported. Its withdrawals can still be applied.
     pub fault: Option<String>,
     /// The numbers on lines that cannot be read.
@@ -61,10 +60,29 @@ pub struct ReadOptions {
     pub today: Date,
     /// Nothing that ends before this begins any more.
     pub begins: Timestamp,
-    /// The calling code of numbers that have none.
-    pub default_country: u16,
-    /// Where invalid rows are written.
-    pub rejects: Option<PathBuf>,
+    /// Columns that are read as a field of another name.
+    pub mappings: Vec<ColumnMapping>,
+    /// The default country and the limits.
+    pub reading: Options,
+    /// The most lines, which are all kept in memory.
+    pub max_rows: u64,
+}
+
+impl ReadOptions {
+    /// Reads a file at this time, with the default country and without a limit. `only` is the source that it replaces.
+    pub fn new(usual: GrantExemptionRequest, only: Option<String>, now: &Zoned) -> Self {
+        Self {
+            usual,
+            ignored: Vec::new(),
+            only,
+            today: now.date().max(now.with_time_zone(TimeZone::UTC).date()),
+            // It may take this long until the last row is written.
+            begins: now.timestamp() + 1.hour(),
+            mappings: Vec::new(),
+            reading: Options::default(),
+            max_rows: u64::MAX,
+        }
+    }
 }
 
 /// What a first pass over a file finds.
@@ -73,20 +91,16 @@ struct Layout {
     columns: Vec<Column>,
     dates: Dates,
     options: Options,
-}
-
-fn scan(path: &Path, options: &Options, each: &mut dyn FnMut(u64, dnc_files::Cells)) -> Result<Vec<String>> {
-    let file = File::open(path).with_context(|| format!("cannot read {}", path.display()))?;
-    let name = path.file_name().map_or_else(String::new, |name| name.to_string_lossy().into_owned());
-    Ok(table(&name, BufReader::new(file), options, each)?)
+    notes: Vec<String>,
 }
 
 /// Reads the header, and infers how the file writes its dates.
-fn layout(path: &Path, asked: &ReadOptions) -> Result<Layout> {
-    let options = Options { default_country: asked.default_country, ..Options::default() };
+fn layout(name: &str, input: impl Read + Seek, asked: &ReadOptions) -> Result<Layout> {
+    let (options, mut lines) = (asked.reading.clone(), 0);
     let mut header: Option<Result<(Vec<Column>, Vec<String>)>> = None;
     let mut dates: BTreeSet<String> = BTreeSet::new();
-    let notes = scan(path, &options, &mut |_, cells| {
+    let notes = table(name, input, &options, &mut |_, cells| {
+        lines += u64::from(header.is_some());
         if header.is_none() {
             header = Some(cells.map_err(|why| anyhow!(why)).and_then(|names| Ok((columns::of(&names, asked)?, names))));
         } else if let (Some(Ok((columns, _))), Ok(cells)) = (&header, cells) {
@@ -99,33 +113,23 @@ fn layout(path: &Path, asked: &ReadOptions) -> Result<Layout> {
         }
     })?;
     let (columns, names) = header.context("the file is empty")??;
-    let named = names.iter().zip(&columns).filter(|(name, _)| !name.is_empty());
-    let meanings: Vec<String> =
-        named.map(|(name, column)| format!("{name} = {}", column.meaning())).chain(notes).collect();
-    output::note(format_args!("read as: {}", meanings.join("; ")));
-    Ok(Layout { names, columns, dates: Dates::of(dates.iter().map(String::as_bytes)), options })
-}
-
-/// Writes invalid rows under their header, with the reason in the last column.
-fn write_rejects(path: &Path, names: &[String], rows: &[(Vec<String>, String)]) -> Result<()> {
-    let mut table = csv::Writer::from_writer(rejects::create(path)?);
-    let kept = || (0..names.len()).filter(|&at| names[at] != REASON_COLUMN);
-    table.write_record(kept().map(|at| harmless(&names[at]).into_owned()).chain([REASON_COLUMN.to_owned()]))?;
-    for (cells, why) in rows {
-        let cells = kept().map(|at| harmless(original(cells.get(at).map_or("", String::as_str))).into_owned());
-        table.write_record(cells.chain([why.clone()]))?;
-    }
-    table.flush().with_context(|| format!("cannot write {}", path.display()))?;
-    output::note(format_args!("wrote {} rejected lines to {}", rows.len(), path.display()));
-    Ok(())
+    let max = asked.max_rows;
+    ensure!(lines <= max, "the file has more than {max} rows; use `dnc exempt import`, which has no limit");
+    Ok(Layout { names, columns, dates: Dates::of(dates.iter().map(String::as_bytes)), options, notes })
 }
 
 /// Reads a whole file, or says what is wrong with it.
-pub fn read(path: &Path, asked: &ReadOptions) -> Result<Contents> {
-    let layout = layout(path, asked)?;
-    let (mut rows, mut bad, mut named, mut rejected) = (Vec::new(), 0_u64, Vec::new(), Vec::new());
+pub fn read(
+    name: &str,
+    mut input: impl Read + Seek,
+    asked: &ReadOptions,
+    rejects: &mut RejectTable,
+) -> Result<Contents> {
+    let layout = layout(name, &mut input, asked)?;
+    input.rewind().context("an exemption file is read twice, so it cannot be a pipe")?;
+    let (mut rows, mut bad, mut first_invalid, mut notes) = (Vec::new(), 0_u64, Vec::new(), layout.notes.clone());
     let (mut unreadable, mut is_header, mut undated) = (BTreeSet::new(), true, 0_u64);
-    scan(path, &layout.options, &mut |line, cells| {
+    table(name, input, &layout.options, &mut |line, cells| {
         if std::mem::take(&mut is_header) {
             return;
         }
@@ -143,28 +147,31 @@ pub fn read(path: &Path, asked: &ReadOptions) -> Result<Contents> {
             cells.iter().filter_map(|cell| layout.number(cell).and_then(|text| PhoneNumber::parse(&text).ok())),
         );
         bad += 1;
+        if first_invalid.len() < NAMED {
+            first_invalid.push((line, why.clone()));
+        }
         let why = format!("line {line}: {why}");
-        if named.len() < NAMED {
-            named.push(why.clone());
-        }
-        if asked.rejects.is_some() {
-            rejected.push((cells, why));
-        }
+        let cell = |at: usize| cells.get(at).map_or("", String::as_str);
+        rejects.add(layout.names.iter().enumerate().map(|(at, name)| (name.as_str(), cell(at))), &why);
     })?;
-    if let Some(path) = asked.rejects.as_ref().filter(|_| bad > 0) {
-        write_rejects(path, &layout.names, &rejected)?;
-    }
     if undated > 0 {
-        output::note(format_args!(
-            "{undated} rows have only a placeholder date, such as 1970-01-01, and exempt nobody"
-        ));
+        notes.push(format!("{undated} rows have only a placeholder date, such as 1970-01-01, and exempt nobody"));
     }
+    let named: Vec<String> = first_invalid.iter().map(|(line, why)| format!("line {line}: {why}")).collect();
     let more = if bad > NAMED as u64 { format!("; and {} more", bad - NAMED as u64) } else { String::new() };
     let (all, conflict) = latest(rows);
     let (over, rows): (Vec<Row>, Vec<Row>) = all.into_iter().partition(|row| row.has_ended);
     let fault = (bad > 0).then(|| format!("nothing was sent: {}{more}", named.join("; "))).or(conflict);
-    let fault = fault.or_else(|| rows.is_empty().then(|| "the file contains no active exemptions".into()));
-    Ok(Contents { rows, ended: over.len() as u64, fault, unreadable })
+    // A header without rows is a quiet day, unless it would withdraw everything.
+    let is_quiet = asked.only.is_none() && undated == 0;
+    let fault =
+        fault.or_else(|| (rows.is_empty() && !is_quiet).then(|| "the file contains no active exemptions".into()));
+    if !over.is_empty() {
+        notes.push(format!("{} rows have expired and are treated as absent", over.len()));
+    }
+    let named = layout.names.into_iter().zip(layout.columns).filter(|(name, _)| !name.is_empty());
+    let columns = named.map(|(name, column)| (name, column.meaning().to_owned())).collect();
+    Ok(Contents { rows, first_invalid, columns, notes, fault, unreadable })
 }
 
 /// Of several days for one number, ground and source the latest, as the cluster keeps them; and a fault if two conflict.
@@ -249,7 +256,7 @@ fn exemptions(
         if has_ended {
             whole.expires_at.clear();
         }
-        let (number, ground) = dnc_router::check_exemption(whole).map_err(|why| why.to_string())?;
+        let (number, ground) = check_exemption(whole).map_err(|why| why.to_string())?;
         rows.push(Row { line, number, ground, since, has_ended, said: says_more.then(|| Box::new(one.clone())) });
     }
     Ok(())
@@ -311,20 +318,19 @@ mod tests {
             only: None,
             today: date(2026, 6, 1),
             begins,
-            default_country: 1,
-            rejects: None,
+            mappings: Vec::new(),
+            reading: Options::default(),
+            max_rows: 100,
         }
     }
 
     fn read(text: &str, asked: &ReadOptions) -> Result<Vec<String>, String> {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("customers.csv");
-        std::fs::write(&path, text).unwrap();
         let shown = |row: Row| {
             let one = row.request(&asked.usual);
             [one.phone_number, one.ground, one.since, one.granted_by, one.notes].join(" ").trim().to_owned()
         };
-        let said = super::read(&path, asked).map_err(|why| why.to_string())?;
+        let said = super::read("customers.csv", std::io::Cursor::new(text), asked, &mut RejectTable::new(0))
+            .map_err(|why| why.to_string())?;
         said.fault.map_or_else(|| Ok(said.rows.into_iter().map(shown).collect()), Err)
     }
 
@@ -413,6 +419,20 @@ mod tests {
         assert_eq!(read(text, &asked()).unwrap(), expected);
         let why = read("phone,purchase_date,Status,Opt in\n", &asked()).unwrap_err();
         assert!(why.contains("\"Status\", \"Opt in\""), "{why}");
+    }
+
+    #[test]
+    fn columns_of_other_names_are_read_if_they_are_mapped() {
+        let text = "Primary,Closed\n2015550100,2026-05-01\n";
+        assert!(read(text, &asked()).unwrap_err().contains("--column"));
+        let mappings = ["phone_number=primary", "purchase_date=Closed"].map(|text| text.parse().unwrap()).into();
+        assert_eq!(read(text, &ReadOptions { mappings, ..asked() }).unwrap(), ["+12015550100 purchase 2026-05-01 crm"]);
+    }
+
+    #[test]
+    fn a_header_without_rows_is_a_quiet_day_but_withdraws_nothing() {
+        assert_eq!(read("phone,purchase_date\n", &asked()), Ok(Vec::new()));
+        assert!(read("phone,purchase_date\n", &ReadOptions { only: Some("shop".into()), ..asked() }).is_err());
     }
 
     #[test]

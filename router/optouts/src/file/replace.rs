@@ -4,18 +4,18 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::ops::ControlFlow;
 
 use anyhow::{Context, Result, ensure};
-use dnc_client::Client;
+use dnc_core::digits::thousands;
 use dnc_core::exemption::Ground;
 use dnc_core::number::PhoneNumber;
-use dnc_proto::v1::{BulkRevokeExemptionsRequest, Exemption, NamedExemption, SearchExemptionsRequest, WriteOutcome};
+use dnc_proto::v1::{
+    BulkRevokeExemptionsRequest, Exemption, NamedExemption, SearchExemptionsRequest, SearchExemptionsResponse,
+};
 use jiff::civil::Date;
 
-use super::rows::Row;
-use super::search::pages;
-use crate::commands::explain;
-use crate::commands::pages::PAGE;
-use crate::output::thousands;
+use super::exemptions::Row;
 
+/// The size of a page of exemptions.
+const PAGE: u32 = 1_000;
 /// Exemptions that are ended at a time.
 const BATCH: usize = 5_000;
 /// Sources that are named.
@@ -23,6 +23,31 @@ const NAMED: usize = 5;
 
 /// The day that a file says for a number and a ground.
 type Days = HashMap<(PhoneNumber, Ground), Date>;
+
+/// A tenant's exemptions, reached through a client or inside a router.
+pub trait ExemptionStore: Sync {
+    /// A page of a search.
+    fn search(&self, request: SearchExemptionsRequest)
+    -> impl Future<Output = Result<SearchExemptionsResponse>> + Send;
+
+    /// Revokes exemptions, and returns how many revocations were not acknowledged.
+    fn revoke(&self, request: BulkRevokeExemptionsRequest) -> impl Future<Output = Result<usize>> + Send;
+}
+
+/// Passes each page of a search to `each`, until it has seen enough.
+pub async fn pages(
+    store: &impl ExemptionStore,
+    mut request: SearchExemptionsRequest,
+    mut each: impl FnMut(Vec<Exemption>) -> Result<ControlFlow<()>>,
+) -> Result<()> {
+    loop {
+        let page = store.search(request.clone()).await?;
+        if each(page.exemptions)?.is_break() || page.cursor.is_empty() {
+            return Ok(());
+        }
+        request.cursor = page.cursor;
+    }
+}
 
 /// Exemptions that end with the file that named them.
 #[derive(Default)]
@@ -39,7 +64,7 @@ pub struct LeftOut {
 
 /// Looks for what stands of a source and is not in its file, or for an earlier day there.
 pub async fn left_out(
-    client: &Client,
+    store: &impl ExemptionStore,
     source: &str,
     rows: &[Row],
     unreadable: &BTreeSet<PhoneNumber>,
@@ -56,19 +81,19 @@ pub async fn left_out(
         })?;
         Ok(ControlFlow::Continue(()))
     };
-    pages(client, question, page).await.context("failed to read the source's existing exemptions")?;
+    pages(store, question, page).await.context("failed to read the source's existing exemptions")?;
     Ok(left_out)
 }
 
 /// Why a source of which nothing stands may be misspelt: others are there. The first ones are named.
-async fn other_sources(client: &Client, source: &str) -> Result<Option<String>> {
+async fn other_sources(store: &impl ExemptionStore, source: &str) -> Result<Option<String>> {
     let mut others = BTreeSet::new();
     let question = SearchExemptionsRequest { limit: PAGE, ..Default::default() };
     let page = |found: Vec<Exemption>| {
         others.extend(found.into_iter().map(|one| one.source).filter(|other| !other.is_empty() && other != source));
         Ok(if others.is_empty() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
     };
-    pages(client, question, page).await.context("failed to list the exemption sources")?;
+    pages(store, question, page).await.context("failed to list the exemption sources")?;
     let others: Vec<_> = others.iter().take(NAMED).map(|other| format!("{other:?}")).collect();
     let doubt =
         || format!("the source {source:?} has no active exemptions, but other sources do ({})", others.join(", "));
@@ -117,8 +142,8 @@ impl LeftOut {
     }
 
     /// What makes it likely that it is the wrong file, half of one, or the wrong source.
-    pub async fn doubt(&self, client: &Client, source: &str) -> Result<Option<String>> {
-        if self.standing == 0 { other_sources(client, source).await } else { Ok(self.doubt_of_file()) }
+    pub async fn doubt(&self, store: &impl ExemptionStore, source: &str) -> Result<Option<String>> {
+        if self.standing == 0 { other_sources(store, source).await } else { Ok(self.doubt_of_file()) }
     }
 
     fn doubt_of_file(&self) -> Option<String> {
@@ -136,11 +161,14 @@ impl LeftOut {
     }
 
     /// Ends them; how many there were.
-    pub async fn end(self, client: &Client, source: &str, by: &str) -> Result<u64> {
+    pub async fn end(self, store: &impl ExemptionStore, source: &str, by: &str) -> Result<u64> {
         let (corrected, withdrawn): (Vec<_>, Vec<_>) =
             self.ending.iter().cloned().partition(|one| self.corrected.contains(&one.exemption_id));
-        let parts =
-            withdrawn.chunks(BATCH).map(|part| (part, false)).chain(corrected.chunks(BATCH).map(|part| (part, true)));
+        let parts: Vec<_> = withdrawn
+            .chunks(BATCH)
+            .map(|part| (part, false))
+            .chain(corrected.chunks(BATCH).map(|part| (part, true)))
+            .collect();
         for (part, corrected) in parts {
             let request = BulkRevokeExemptionsRequest {
                 items: part.to_vec(),
@@ -150,9 +178,8 @@ impl LeftOut {
                 corrected,
                 request_id: String::new(),
             };
-            let answer = client.bulk_revoke_exemptions(request).await.map_err(explain);
-            let results = answer.context("failed to withdraw the exemptions that are missing from the file")?.results;
-            let open = results.iter().filter(|result| result.outcome() != WriteOutcome::Acknowledged).count();
+            let open = store.revoke(request).await;
+            let open = open.context("failed to withdraw the exemptions that are missing from the file")?;
             ensure!(open == 0, "{open} withdrawn exemptions may still be active, and none were granted; try again");
         }
         Ok(self.count())

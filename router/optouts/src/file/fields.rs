@@ -1,0 +1,238 @@
+//! The columns of an opt-out file that are stored with each opt-out: request date, name, agent, notes and so on.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::{Result, bail};
+use dnc_core::failure::MAX_ID_BYTES;
+use dnc_core::ids::{RequestId, TenantId};
+use dnc_core::suppression::MAX_TEXT;
+use dnc_files::spreadsheet::original;
+use dnc_files::{Dates, is_placeholder_date};
+
+use super::mapping::plain;
+use super::opt_outs::Line;
+use super::{ColumnMapping, MAX_DATES};
+use crate::suppress::{Addition, read_addition, requested};
+
+/// Each field, its own name, and other names that CRMs and dialers use for it. A name such as `Date` or `Created` is not a request
+/// date: it may be when the contact was created, and too early a date would keep exemptions that the opt-out ends.
+const NAMES: [(Field, &str, &str); 11] = [
+    (
+        Field::RequestedAt,
+        "requested_at",
+        "requestdate daterequested requestedon optoutdate optouttime optouttimestamp optedoutat optedouton optedoutdate \
+         dateoptedout unsubtime unsubdate unsubscribedat unsubscribedon unsubscribedate unsubscribeddate dncdate \
+         donotcalldate stopdate datestopped",
+    ),
+    (Field::ConsumerName, "consumer_name", "name fullname customername contactname"),
+    (Field::FirstName, "first_name", ""),
+    (Field::LastName, "last_name", ""),
+    (Field::AddedBy, "added_by", "agent agentname enteredby takenby recordedby"),
+    (Field::Notes, "notes", "note comment comments remarks"),
+    (Field::Reason, "reason", "optoutreason unsubreason unsubscribereason dncreason"),
+    (Field::Source, "source", ""),
+    (Field::ExpiresAt, "expires_at", ""),
+    (Field::Scope, "scope", ""),
+    (Field::Origin, "origin", ""),
+];
+/// Columns that hold either yes and no, or the date of the request.
+const FLAG_OR_DATE: &str = "optout optedout unsubscribed dnc donotcall";
+/// The custom field that keeps a request date that could not be read.
+const UNREAD_DATE: &str = "requested_at_text";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Field {
+    RequestedAt,
+    ConsumerName,
+    FirstName,
+    LastName,
+    AddedBy,
+    Notes,
+    Reason,
+    Source,
+    ExpiresAt,
+    Scope,
+    Origin,
+}
+
+/// Why a column is read as a field. Of several columns for one field, the first kind wins.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Match {
+    Mapped,
+    OwnName,
+    OtherName,
+    FlagOrDate,
+}
+
+/// Turns the lines of a file into opt-outs.
+pub struct Fields {
+    /// The values for rows that have none of their own.
+    usual: Addition,
+    /// By the plain name of the column.
+    columns: BTreeMap<String, (Field, Match)>,
+    mappings: Vec<ColumnMapping>,
+    dates: Dates,
+    now_ms: u64,
+    /// What the first pass found: the headers, each request date with its count, and the count of shortened cells.
+    headers: BTreeSet<String>,
+    seen_dates: BTreeMap<String, u64>,
+    shortened: u64,
+}
+
+impl Fields {
+    /// Fails if a mapping names no field.
+    pub fn new(usual: Addition, mappings: Vec<ColumnMapping>, now_ms: u64) -> Result<Self> {
+        let mut columns = BTreeMap::new();
+        columns.extend(FLAG_OR_DATE.split(' ').map(|name| (name.to_owned(), (Field::RequestedAt, Match::FlagOrDate))));
+        for (field, own, others) in NAMES {
+            columns.extend(others.split_whitespace().map(|name| (name.to_owned(), (field, Match::OtherName))));
+            columns.insert(plain(own), (field, Match::OwnName));
+        }
+        for mapping in &mappings {
+            let Some((field, ..)) = NAMES.iter().find(|(_, own, _)| plain(own) == mapping.field) else {
+                bail!("--column: the field must be one of {}", NAMES.map(|(_, own, _)| own).join(", "));
+            };
+            columns.insert(plain(&mapping.column), (*field, Match::Mapped));
+        }
+        let (dates, headers, seen_dates) = (Dates::of(std::iter::empty()), BTreeSet::new(), BTreeMap::new());
+        Ok(Self { usual, columns, mappings, dates, now_ms, headers, seen_dates, shortened: 0 })
+    }
+
+    /// The field that a column is stored as.
+    pub fn meaning(&self, column: &str) -> Option<&'static str> {
+        let (field, _) = self.columns.get(&plain(column)).filter(|(_, by)| *by != Match::FlagOrDate)?;
+        NAMES.iter().find(|(known, ..)| known == field).map(|(_, own, _)| *own)
+    }
+
+    /// The opt-out of a line. A request date that cannot be read never blocks it.
+    pub fn item(&self, line: &Line) -> Addition {
+        let mut item = Addition { phone_number: line.phone_number(), ..self.usual.clone() };
+        let cells = self.cells(line);
+        for (field, (by, text)) in &cells {
+            let text = &text[..text.floor_char_boundary(kept_bytes(*field, *by))];
+            let target = match field {
+                Field::RequestedAt => {
+                    match self.request_date(text) {
+                        Some(date) => item.requested_at = date,
+                        None => drop(item.metadata.insert(UNREAD_DATE.into(), text.into())),
+                    }
+                    continue;
+                }
+                Field::FirstName | Field::LastName => continue,
+                Field::ConsumerName => &mut item.consumer_name,
+                Field::AddedBy => &mut item.added_by,
+                Field::Notes => &mut item.notes,
+                Field::Reason => &mut item.reason,
+                Field::Source => &mut item.source,
+                Field::ExpiresAt => {
+                    item.expires_in = None;
+                    &mut item.expires_at
+                }
+                Field::Scope => &mut item.scope,
+                Field::Origin => &mut item.origin,
+            };
+            text.clone_into(target);
+        }
+        let names: Vec<&str> =
+            [Field::FirstName, Field::LastName].iter().filter_map(|it| Some(cells.get(it)?.1)).collect();
+        if !names.is_empty() && !cells.contains_key(&Field::ConsumerName) {
+            item.consumer_name = names.join(" ");
+            item.consumer_name.truncate(item.consumer_name.floor_char_boundary(MAX_TEXT));
+        }
+        item
+    }
+
+    /// Examines a line in the first pass, and returns why the cluster would reject its cells.
+    pub(super) fn examine(&mut self, line: &Line) -> Option<String> {
+        for (name, _) in line.cells.iter() {
+            if !self.headers.contains(name) {
+                self.headers.insert(name.clone());
+            }
+        }
+        let cells = self.cells(line);
+        if cells.is_empty() {
+            return None;
+        }
+        self.shortened +=
+            cells.iter().filter(|(field, (by, text))| text.len() > kept_bytes(**field, *by)).count() as u64;
+        if let Some((_, date)) = cells.get(&Field::RequestedAt) {
+            // Beyond the limit, only the count is off.
+            if self.seen_dates.len() < MAX_DATES || self.seen_dates.contains_key(*date) {
+                *self.seen_dates.entry((*date).to_owned()).or_default() += 1;
+            }
+        }
+        self.fault(line)
+    }
+
+    /// Why the cluster would reject the cells of a line.
+    pub(super) fn fault(&self, line: &Line) -> Option<String> {
+        let cells = Some(self.cells(line)).filter(|cells| !cells.is_empty())?;
+        let why = read_addition(self.item(line), RequestId(0), TenantId(0), self.now_ms).err()?;
+        // What is wrong with a value for the whole file is not the fault of a line.
+        let is_own = NAMES.iter().any(|(field, own, _)| *own == why.field && cells.contains_key(field));
+        is_own.then(|| why.to_string())
+    }
+
+    /// Ends the first pass. Returns warnings.
+    pub(super) fn conclude(&mut self) -> Result<Vec<String>> {
+        let has = |column: &str| self.headers.iter().any(|header| plain(header) == plain(column));
+        if let Some(missing) = self.mappings.iter().find(|it| !self.headers.is_empty() && !has(&it.column)) {
+            bail!("--column: the file has no column {:?}", missing.column);
+        }
+        self.dates = Dates::of(self.seen_dates.keys().map(String::as_bytes));
+        let unread: u64 =
+            self.seen_dates.iter().filter(|(text, _)| self.request_date(text).is_none()).map(|(_, count)| count).sum();
+        let mut warnings = Vec::new();
+        if unread > 0 {
+            warnings.push(format!(
+                "{unread} request dates are invalid, in the future, or ambiguous in day and month, so these opt-outs are \
+                 dated today and keep the text in the custom field {UNREAD_DATE}; use YYYY-MM-DD"
+            ));
+        }
+        if self.shortened > 0 {
+            warnings
+                .push(format!("{} names, notes or other cells are too long and are stored shortened", self.shortened));
+        }
+        let is_date = |name: &&String| {
+            self.meaning(name).is_none() && ["date", "time", "created"].iter().any(|word| plain(name).contains(word))
+        };
+        let has_date = !self.seen_dates.is_empty() || !self.usual.requested_at.is_empty();
+        if let Some(name) = self.headers.iter().find(is_date).filter(|_| !has_date) {
+            warnings.push(format!(
+                "these opt-outs are dated today; if column {name:?} has the date of the request, pass --column \
+                 \"requested_at={name}\""
+            ));
+        }
+        Ok(warnings)
+    }
+
+    /// The filled cells of a line, by field.
+    fn cells<'a>(&self, line: &'a Line) -> BTreeMap<Field, (Match, &'a str)> {
+        let mut cells: BTreeMap<Field, (Match, &str)> = BTreeMap::new();
+        for (name, text) in line.cells.iter().filter(|(name, text)| !name.is_empty() && !text.is_empty()) {
+            let Some(&(field, by)) = self.columns.get(&plain(name)) else { continue };
+            let is_flag = by == Match::FlagOrDate && text.bytes().filter(u8::is_ascii_digit).count() < 4;
+            let is_absent = is_flag || (field == Field::RequestedAt && is_placeholder_date(text));
+            if !is_absent && cells.get(&field).is_none_or(|(other, _)| by < *other) {
+                cells.insert(field, (by, original(text)));
+            }
+        }
+        cells
+    }
+
+    fn request_date(&self, text: &str) -> Option<String> {
+        let date = self.dates.timestamp(text.trim()).ok()?.to_string();
+        requested(&date, self.now_ms).is_ok().then_some(date)
+    }
+}
+
+/// How much of a cell is stored. A column that is named like the field is never shortened: its row is invalid instead.
+fn kept_bytes(field: Field, by: Match) -> usize {
+    match (field, by) {
+        (Field::RequestedAt, _) => MAX_ID_BYTES,
+        (Field::FirstName | Field::LastName, _) => MAX_TEXT,
+        (_, Match::OwnName) => usize::MAX,
+        (Field::AddedBy, _) => MAX_ID_BYTES,
+        _ => MAX_TEXT,
+    }
+}
