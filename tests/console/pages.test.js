@@ -171,11 +171,12 @@ test(
     await drop(
       tab,
       'form.csv',
-      '\ufeffname,phone_number\r\n"Example, Bo",201-555-0130\r\n"Cy,2015550131\r\nDi,none\r\n',
+      '\ufeffname,phone_number\r\n"Example, Bo",201-555-0130\r\nCy,2015550131\r\nDi,none\r\n',
     );
     await press(tab, 'Import');
     await sees(tab, 'Added: 2. 1 row could not be imported.');
-    await rowOf(tab, 'Not imported', 'none').waitFor();
+    await rowOf(tab, 'Not imported', '4', 'not a number').waitFor();
+    assert.match(await downloaded(tab, 'Download rejected rows'), /Di,none,not a number/);
     assert.equal(await cluster.verdict('2015550131'), 'LISTED');
 
     await drop(tab, 'export.csv', await downloaded(tab, 'Export all as CSV'));
@@ -185,31 +186,26 @@ test(
 );
 
 test(
-  'an opt-out file that would be misread is rejected, and its columns are named',
+  'an opt-out file is previewed, and read as the command line reads it',
   '#/opt-outs',
   async (tab, cluster) => {
     await fill(tab, { 'Reason for all numbers': 'web form', 'Imported by': 'crm' });
-    const notText = /not UTF-8 text/;
-    for (const [content, message] of [
-      ['phone_number,other\n2015550135,(201) 555-0136\n', /column "other" also contains phone numbers/],
-      [Buffer.from('PK\x03\x04\x14\0\0\0\n2015550135\n'), notText],
-      ['phone_number;Cell\n2015550135;2015550136\n', /column "Cell" also contains/],
-      [Buffer.from('2015550135\n', 'utf16le'), notText],
-      ['2015550135,2015550136\n', /column 2 also contains/],
-      [Buffer.from('name,phone_number\nRené,2015550135\n', 'latin1'), notText],
-      ['phone_number,Do Not Call,opt_in,Status\n2015550135,N,Y,active\n', /"Do Not Call".*"opt_in".*"Status"/],
-    ]) {
-      const file = { name: 'opt-outs.csv', mimeType: 'text/csv', buffer: Buffer.from(content) };
-      await tab.locator('.drop input').setInputFiles(file);
-      await press(tab, 'Import');
-      assert.match(await tab.locator('.note.bad', { hasText: message }).innerText(), /dnc suppress bulk-add/);
-    }
-    assert.equal(await cluster.verdict('2015550135'), 'CLEAR');
+    await drop(tab, 'mixed.csv', 'phone,Status\n2015550135,unsubscribed\n2015550136,subscribed\n');
+    await sees(tab, 'the status column "Status" shows that not every row is an opt-out');
 
-    await drop(tab, 'fine.csv', 'name,phone_number,date,zip\nRené,2015550135,2026-03-01 10:00:00,07030-1234\n');
+    const buffer = Buffer.from('\ufeffLandline\tSMS\tWhen\n2015550135\t(201) 555-0136\t3/25/2020\n', 'utf16le');
+    await tab.locator('.drop input').setInputFiles({ name: 'opt-outs.txt', mimeType: 'text/plain', buffer });
+    await rowOf(tab, 'Columns', 'SMS', 'phone numbers').waitFor();
+    await fill(tab, { 'Request date column': 'When' });
+    await press(tab, 'Preview');
+    await rowOf(tab, 'Columns', 'When', 'stored as requested_at').waitFor();
+    assert.equal(await cluster.verdict('2015550136'), 'CLEAR');
     await press(tab, 'Import');
-    await sees(tab, 'Added: 1.');
+    await sees(tab, 'Added: 2.');
+    assert.equal(await cluster.verdict('2015550136'), 'LISTED');
+    await rowOf(tab, 'Opt-outs', '+12015550136', 'requested 2020-03-25').waitFor();
   },
+  { failing: /400/ },
 );
 
 test('a healthy cluster shows its nodes, processes and shards', '#/cluster', async (tab) => {

@@ -25,8 +25,8 @@ declare namespace Api {
     'POST /api/v1/dnc/registries/{id}/versions/{version}/activate': Activated;
     'POST /api/v1/dnc/scrub': ScrubPreview;
     'POST /api/v1/dnc/suppression': AddedSuppression;
-    'POST /api/v1/dnc/suppression/bulk': BulkOutcome;
     'POST /api/v1/dnc/suppression/import': ImportedSuppressions;
+    'POST /api/v1/dnc/suppression/upload': UploadResult;
     'POST /api/v1/dnc/tenants': Tenant;
   }
   type Problem = ImportFaults & {
@@ -222,15 +222,6 @@ declare namespace Api {
     registry: string;
     suppression_id: string;
   }
-  interface BulkOutcome {
-    acknowledged: number;
-    not_done: number;
-    notes?: Array<string>;
-    refused: number;
-    request_id: string;
-    results: Array<ItemOutcome>;
-    unknown: number;
-  }
   interface ImportedSuppressions {
     added: number;
     ended: number;
@@ -238,6 +229,18 @@ declare namespace Api {
     refused: number;
     refused_lines: Array<RefusedLine>;
     unchanged: number;
+  }
+  interface UploadResult {
+    applied: number;
+    columns: Array<UploadColumn>;
+    lines: Array<UploadLine>;
+    notes: Array<string>;
+    rejected: number;
+    rejects: string;
+    removed: number;
+    request_id: string;
+    superseded: number;
+    valid: number;
   }
   interface Tenant {
     declines?: Array<string>;
@@ -474,6 +477,7 @@ declare namespace Api {
     reason?: string;
     registry?: string;
     removal?: Removal | null;
+    requested_at?: string;
     scope?: string;
     source?: string;
     suppression_id?: string;
@@ -539,18 +543,15 @@ declare namespace Api {
     rows: number;
     sample: Array<Array<string>>;
   }
-  interface ItemOutcome {
-    error?: string | null;
-    exemption_id?: string | null;
-    exemptions_ended?: number;
-    kept?: number;
-    outcome: string;
-    phone_number?: string | null;
-    position: number;
-    removed?: number | null;
-    suppression_id?: string | null;
-  }
   interface RefusedLine {
+    error: string;
+    line: number;
+  }
+  interface UploadColumn {
+    meaning: string;
+    name: string;
+  }
+  interface UploadLine {
     error: string;
     line: number;
   }

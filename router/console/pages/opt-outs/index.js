@@ -36,7 +36,12 @@ export default function optOuts(page) {
   }
 
   const adding = page.task(async (_, /** @type {Fields} */ fields, /** @type {HTMLFormElement} */ element) => {
-    const json = { ...fields, scope: fields.scope || 'tenant', source: 'console' };
+    const json = {
+      ...fields,
+      requested_at: fields.requested_at || undefined,
+      scope: fields.scope || 'tenant',
+      source: 'console',
+    };
     const added = await call('POST /api/v1/dnc/suppression', { json, idempotent: true }).finally(refresh);
     element.reset();
     return `${added.phone_number} is now on your internal DNC list. Exemptions revoked: ${added.exemptions_ended}.`;
@@ -69,7 +74,10 @@ export default function optOuts(page) {
     table(cursor ? 'Opt-outs on this page' : 'Opt-outs', suppressions, {
       Number: (it) => it.phone_number,
       Reason: (it) => [it.reason, hint(`requested by ${it.origin}, applies to ${it.scope}`)],
-      Added: (it) => [time(it.added_at), hint(`by ${it.added_by}`)],
+      Added: (it) => [
+        time(it.added_at),
+        hint(`by ${it.added_by}${it.requested_at ? `, requested ${it.requested_at.slice(0, 10)}` : ''}`),
+      ],
       Expires: (it) => it.expires_at?.slice(0, 10) || 'never',
       Removal: (it) =>
         it.removal
@@ -101,6 +109,7 @@ export default function optOuts(page) {
       ['consumer', 'the consumer'],
       ['company', 'the company'],
     ]),
+    field('Request date, if earlier', 'requested_at', { type: 'date' }),
     field('Applies to', 'scope', { hint: 'tenant, or brand NAME' }),
     submit('Add'),
   );

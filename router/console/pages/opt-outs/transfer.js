@@ -1,22 +1,25 @@
-// Opt-outs from and to files.
+// Opt-outs from and to files. The router reads the files.
 
 import { call, Failure } from '../../api.js';
-import { readCsv } from '../../csv.js';
-import { download, dropZone } from '../../files.js';
+import { download, dropZone, save } from '../../files.js';
 import { count, day, some } from '../../format.js';
-import { button, field, form, note, outcome, submit, table } from '../../ui.js';
-import { hasPhone, requireOneColumn, requireText } from './guard.js';
+import { button, field, form, hint, note, outcome, row, shown, submit, table } from '../../ui.js';
 
-const MOST_NUMBERS = 5000;
-
-/** @type {(done: string, open: number, failed: [unknown, unknown][]) => unknown} */
+/** @type {(done: string, open: number, failed: { line: number, error: string }[]) => unknown} */
 const report = (done, open, failed) =>
   open
     ? [
         note('bad', `${done} ${some(open, 'row')} could not be imported.`),
-        table('Not imported', failed, { Row: (it) => it[0], Error: (it) => it[1] }),
+        table('Not imported', failed, { Line: (it) => it.line, Error: (it) => it.error }),
       ]
     : note('info', done);
+
+/** The media type of one of the router's own exports; nothing for any other file. @param {File} file */
+async function exportType(file) {
+  const [head] = (await file.slice(0, 4096).text()).split('\n');
+  if (!head.includes('suppression_id')) return undefined;
+  return head.startsWith('{') ? 'application/x-ndjson' : 'text/csv';
+}
 
 /** Takes an export in again. @param {File} body @param {string} type */
 async function importEntries(body, type) {
@@ -26,75 +29,104 @@ async function importEntries(body, type) {
     seconds: 3600,
   });
   const done = `Added: ${count(it.added)}. Already present: ${count(it.unchanged)}. Skipped as expired: ${count(it.ended)}.`;
-  return report(
-    done,
-    it.refused,
-    it.refused_lines.map(({ line, error }) => [`line ${line}`, error]),
-  );
+  return report(done, it.refused, it.refused_lines);
 }
 
-/** Lists the numbers of a file: its column `phone_number`, or else whole lines. @param {File} file @param {Fields} fields */
-async function importNumbers(file, fields) {
-  if (!fields.reason || !fields.added_by)
-    throw new Failure('To import a file of numbers, enter a reason and your name.');
-  const tooMany = new Failure(
-    `The limit is ${count(MOST_NUMBERS)} numbers or 5 MB. For more, use dnc suppress bulk-add.`,
+/** A version 4 UUID. `crypto.randomUUID` is missing on pages without TLS. */
+const newId = () =>
+  'xxxxxxxx-xxxx-4xxx-8xxx-xxxxxxxxxxxx'.replace(/x/g, () =>
+    (crypto.getRandomValues(new Uint8Array(1))[0] % 16).toString(16),
   );
-  if (file.size > 5e6) throw tooMany;
-  const text = await file.text();
-  const [head] = text.trimStart().split(/[\r\n]/, 1);
-  const delimiter = [...',;\t|'].reduce((best, it) => (head.split(it).length > head.split(best).length ? it : best));
-  const rows = readCsv(text, delimiter);
-  const column = rows[0]?.findIndex((name) => name.trim().toLowerCase() === 'phone_number') ?? -1;
-  requireOneColumn(rows, column < 0 ? (rows.find((row) => row.some(hasPhone))?.findIndex(hasPhone) ?? 0) : column);
-  const numbers = column < 0 ? rows.map((row) => row.join(delimiter)) : rows.slice(1).map((row) => row[column] ?? '');
-  if (numbers.length > MOST_NUMBERS) throw tooMany;
-  const items = numbers.map((phone_number) => ({ phone_number, reason: fields.reason, added_by: fields.added_by }));
-  const it = await call('POST /api/v1/dnc/suppression/bulk', {
-    json: { items, partial: true },
-    idempotent: true,
-    seconds: 60,
+
+/** @param {File} body @param {Fields} fields @param {Query} query @param {AbortSignal} signal */
+function upload(body, { date_column: date, ...fields }, query, signal) {
+  return call('POST /api/v1/dnc/suppression/upload', {
+    body,
+    headers: { 'content-type': 'application/octet-stream' },
+    query: { ...fields, file_name: body.name, column: date && `requested_at=${date}`, partial: true, ...query },
+    readOnly: Boolean(query.dry_run),
+    seconds: 3600,
+    signal,
   });
-  const failed = it.results.filter((item) => item.outcome !== 'acknowledged');
-  return report(
-    `Added: ${count(it.acknowledged)}.`,
-    failed.length,
-    failed.map((item) => [numbers[item.position], item.error || item.outcome]),
-  );
 }
+
+/** @param {Api.UploadResult} it */
+const rejectsButton = ({ rejects }) =>
+  rejects ? row(button('Download rejected rows', () => save('rejected-opt-outs.csv', rejects))) : '';
+
+/** @param {Api.UploadResult | null} it */
+const previewed = (it) =>
+  it
+    ? [
+        note(
+          it.rejected ? 'warn' : 'info',
+          `${some(it.valid, 'number')} to add, ${some(it.rejected, 'invalid row')}. Nothing is added until you select Import.`,
+        ),
+        it.columns.length ? table('Columns', it.columns, { Column: (it) => it.name, Meaning: (it) => it.meaning }) : '',
+        it.notes.map(hint),
+        it.rejected ? table('Invalid rows', it.lines, { Line: (it) => it.line, Error: (it) => it.error }) : '',
+      ]
+    : note('info', 'This is an export. Its entries keep their IDs, dates and reasons.');
 
 /** @param {Page} page @param {() => void} changed */
 export default function transfer(page, changed) {
   /** @type {File[]} */
   let files = [];
-  const importing = page.task(async (_, /** @type {Fields} */ fields) => {
+  /** The same file with the same fields has the same ID, so that a retry adds nothing twice. */
+  let request = { fields: '', id: '' };
+
+  function onlyFile() {
     if (files.length !== 1) throw new Failure('Choose one file.');
-    const [file] = files;
-    await requireText(file);
-    const [head] = (await file.slice(0, 4096).text()).split('\n');
-    const type = head.startsWith('{') ? 'application/x-ndjson' : 'text/csv';
-    return (head.includes('suppression_id') ? importEntries(file, type) : importNumbers(file, fields)).finally(changed);
+    return files[0];
+  }
+
+  const preview = page.task(async (signal) => {
+    const element = /** @type {HTMLFormElement} */ (document.querySelector('.drop')?.closest('form'));
+    const fields = Object.fromEntries([...new FormData(element)].map(([name, value]) => [name, String(value).trim()]));
+    const file = onlyFile();
+    return (await exportType(file)) ? null : upload(file, fields, { dry_run: true }, signal);
+  });
+  const importing = page.task(async (signal, /** @type {Fields} */ fields) => {
+    preview.clear();
+    const file = onlyFile();
+    const type = await exportType(file);
+    if (type) return importEntries(file, type).finally(changed);
+    if (!fields.reason || !fields.added_by)
+      throw new Failure('To import a file of numbers, enter a reason and your name.');
+    if (request.fields !== JSON.stringify(fields)) request = { fields: JSON.stringify(fields), id: newId() };
+    const it = await upload(file, fields, { request_id: request.id }, signal).finally(changed);
+    return [report(`Added: ${count(it.applied)}.`, it.rejected, it.lines), it.notes.map(hint), rejectsButton(it)];
   });
   const exporting = page.task((signal) =>
     download(`opt-outs-${day()}.csv`, 'GET /api/v1/dnc/suppression/export', { signal }),
   );
-  const take = (/** @type {File[]} */ given) => {
+
+  function showPreview() {
+    importing.clear();
+    preview.run();
+  }
+
+  /** @param {File[]} given */
+  function take(given) {
     files = given;
-    page.draw();
-  };
+    request.fields = '';
+    showPreview();
+  }
+
   return () => [
     form(
       (fields) => importing.once(fields),
-      dropZone(
-        'Drop or choose a file: one number per line, CSV with a phone_number column, or an export.',
-        files,
-        take,
-      ),
+      dropZone('Drop or choose a file: a list of numbers, CSV, an Excel workbook or an export.', files, take),
       field('Reason for all numbers', 'reason'),
       field('Imported by', 'added_by'),
+      field('Phone columns', 'csv_column', { hint: 'detected' }),
+      field('Request date column', 'date_column', { hint: 'detected' }),
+      field('Default country code', 'default_country', { hint: '1' }),
+      button('Preview', showPreview),
       submit('Import'),
       button('Export all as CSV', () => exporting.once()),
     ),
+    shown(preview, previewed),
     outcome(importing, (it) => it),
     outcome(exporting),
   ];
