@@ -162,7 +162,9 @@ impl<'a> Search<'a> {
     fn require_federal(&mut self) {
         let could = |registry: &&ViewRegistry| {
             let elsewhere = registry.reach.place.is_some_and(|place| place.excludes(self.number.area()));
-            registry.kind == RegistryKind::Federal && registry.reach.presence != Presence::Retired && !elsewhere
+            let is_visible = registry.owner.is_none_or(|owner| owner == self.tenant.id);
+            let is_retired = registry.reach.presence == Presence::Retired;
+            registry.kind == RegistryKind::Federal && is_visible && !is_retired && !elsewhere
         };
         let fault = |registry: &ViewRegistry| match registry.source(self.number) {
             _ if !registry.answers(self.tenant, self.number) => (3, Fault::NotHeld),

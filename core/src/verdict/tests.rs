@@ -210,6 +210,16 @@ fn a_tenant_is_not_answered_from_what_it_does_not_hold() {
 }
 
 #[test]
+fn a_missing_list_is_never_named_after_the_registry_of_another_tenant() {
+    let mut view = view();
+    view.registries[0].owner = Some(OTHER_TENANT);
+    let judged = ask("2015550155", &nothing(), &view, TODAY);
+    assert_eq!(judged.verdict, Verdict::Unknown(Cause::NotCovered));
+    let missing: Vec<_> = judged.missing.into_iter().map(|list| (list.registry, list.fault)).collect();
+    assert_eq!(missing, [(None, Fault::NoRegistry)]);
+}
+
+#[test]
 fn a_tenant_that_nobody_knows_is_never_told_that_a_number_is_clear() {
     let stranger = CallScope::tenant(TenantId(99));
     let judged = judge(number("2015550155"), &nothing(), &view(), &stranger, on(TODAY));

@@ -57,6 +57,19 @@ async fn a_scrub_applies_opt_outs_and_exemptions_and_can_be_traced_in_the_audit_
 }
 
 #[tokio::test]
+async fn a_placeholder_number_with_many_opt_outs_does_not_make_its_shard_unavailable() -> Result<()> {
+    let office = Office::open().await?;
+    let opt_outs: String = (0..16).map(|campaign| format!("3125559002,campaign {campaign:0120}\n")).collect();
+    office.write("opt-outs.csv", &format!("phone,scope\n{opt_outs}"))?;
+    office.run("suppress bulk-add opt-outs.csv --reason asked --added-by agent")?;
+    office.write("leads.csv", &format!("Phone\n3125550100\n{}3125559001\n", "3125559002\n".repeat(9_000)))?;
+    let receipt: Value = serde_json::from_str(&office.run("scrub leads.csv --out out -o json")?)?;
+    ensure!(receipt["numbers_unknown"] == 0 && receipt["numbers_listed"] == 9_001, "{receipt}");
+    ensure!(read(&office, "out/clean.csv")? == "Phone\n3125559001\n");
+    office.dev.end().await
+}
+
+#[tokio::test]
 async fn dropped_files_are_scrubbed_once_and_unfinished_ones_are_left_alone() -> Result<()> {
     let office = Office::open().await?;
     let (inbox, out) = (office.directory.path().join("inbox"), office.directory.path().join("out"));

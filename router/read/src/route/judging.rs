@@ -119,6 +119,11 @@ impl Judgements {
         &self.distinct
     }
 
+    /// Gives each position the judgement that is now at its index.
+    pub(super) fn rearrange(&mut self, indices: &[usize]) {
+        self.of = indices.iter().map(|index| self.of[*index]).collect();
+    }
+
     /// Turns CLEAR into UNKNOWN at each position for which `objection` names a cause. The evidence stays, and no other verdict changes.
     pub fn withhold(&mut self, mut objection: impl FnMut(usize) -> Option<Cause>) {
         let mut replacements = foldhash::HashMap::default();

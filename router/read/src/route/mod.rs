@@ -11,6 +11,7 @@ mod judging;
 mod listed;
 mod nodes;
 mod plan;
+mod repeats;
 mod shard_read;
 mod transport;
 
@@ -36,6 +37,9 @@ pub use self::nodes::Nodes;
 use self::plan::ByShard;
 use self::shard_read::ShardRead;
 use dnc_clock as clock;
+
+/// How long a check runs before it is searched for [`repeats`]. A check that finishes sooner does not pay for the search.
+const SLOW: Duration = Duration::from_millis(100);
 
 /// The way to the shards. Clones share it.
 #[derive(Clone)]
@@ -136,6 +140,41 @@ impl ShardClient {
     /// Judges numbers for one asker, all by one view. Never fails: what cannot be known by the deadline is UNKNOWN. So is all when
     /// the cluster has gone on without this release: what lists a number may be something that it does not know.
     pub async fn check(
+        &self,
+        numbers: &[PhoneNumber],
+        asker: &CallScope,
+        request_id: &str,
+        deadline: Instant,
+    ) -> CheckResults {
+        if numbers.len() < repeats::MANY {
+            return self.check_as_given(numbers, asker, request_id, deadline).await;
+        }
+        // Boxed, so that the future of a single check does not grow.
+        Box::pin(self.check_many(numbers, asker, request_id, deadline)).await
+    }
+
+    /// Starts again with each number once if the check is slow and repeats a number many times.
+    async fn check_many(
+        &self,
+        numbers: &[PhoneNumber],
+        asker: &CallScope,
+        request_id: &str,
+        deadline: Instant,
+    ) -> CheckResults {
+        let distinct = tokio::select! {
+            biased;
+            results = self.check_as_given(numbers, asker, request_id, deadline) => return results,
+            Some(distinct) = async {
+                tokio::time::sleep(SLOW).await;
+                repeats::distinct(numbers)
+            } => distinct,
+        };
+        let mut results = self.check_as_given(&distinct.numbers, asker, request_id, deadline).await;
+        results.judgements.rearrange(&distinct.indices);
+        results
+    }
+
+    async fn check_as_given(
         &self,
         numbers: &[PhoneNumber],
         asker: &CallScope,
