@@ -29,6 +29,8 @@ pub const RELEASED: &str = "opt_out_removed";
 pub const SYNCED: &str = "sync_ended";
 pub const GAP: &str = "gap";
 pub const RESUMED: &str = "router_resumed";
+/// The detail of a CLEAR check that says when the first list or exemption behind it expires. Release 0.2 did not record it.
+pub const VALID_UNTIL: &str = "valid_until";
 
 /// The folder of the archive with the records of a tenant, or of the whole cluster.
 pub fn folder(catalog: &Catalog, tenant: Option<TenantId>) -> Result<String, Error> {
@@ -91,7 +93,8 @@ pub fn check(judged: &SharedJudgement) -> Outcome {
         ..Outcome::of("check")
     };
     let missing = joined(told.missing.iter().map(|list| format!("{} {}", list.registry, list.fault).trim().to_owned()));
-    outcome.with("exemption_id", exemption.id).with("ground", exemption.ground).with("missing", missing)
+    let outcome = outcome.with("exemption_id", exemption.id).with("ground", exemption.ground).with("missing", missing);
+    outcome.with(VALID_UNTIL, maybe(judgement.valid_until_ms.map(time)))
 }
 
 /// What has become of an opt-out or an exemption.

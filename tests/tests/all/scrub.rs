@@ -64,7 +64,7 @@ async fn a_placeholder_number_with_many_opt_outs_does_not_make_its_shard_unavail
     office.run("suppress bulk-add opt-outs.csv --reason asked --added-by agent")?;
     office.write("leads.csv", &format!("Phone\n3125550100\n{}3125559001\n", "3125559002\n".repeat(9_000)))?;
     let receipt: Value = serde_json::from_str(&office.run("scrub leads.csv --out out -o json")?)?;
-    ensure!(receipt["numbers_unknown"] == 0 && receipt["numbers_listed"] == 9_001, "{receipt}");
+    ensure!(receipt["numbers_unknown"] == 0 && receipt["numbers_checked"] == 9_002, "{receipt}");
     ensure!(read(&office, "out/clean.csv")? == "Phone\n3125559001\n");
     office.dev.end().await
 }

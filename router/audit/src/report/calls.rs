@@ -1,8 +1,10 @@
 //! Holds calls against checks and opt-outs: pure.
 //!
-//! The check that counts for a call is the last one of its number in the 31 days before, among those that were made for its brand and
-//! campaign or for any. The call is a violation unless that said CLEAR, no opt-out stood, and its lists were still young enough.
+//! A check can count for a call if it was made in the 31 days before, for the call's brand and campaign or for any. The call's own
+//! check, which has its call ID, comes first; otherwise the nearest in time counts. The call is a violation unless that check was
+//! CLEAR and had not expired, and no opt-out was in force.
 
+use std::cmp::Reverse;
 use std::sync::Arc;
 
 use dnc_core::suppression::Scope;
@@ -16,6 +18,8 @@ use crate::words::moment;
 pub const WINDOW_DAYS: u16 = 31;
 /// A check so shortly after a call was before it: dialers count whole seconds, on clocks of their own.
 const TOLERANCE_MS: u64 = 2_000;
+/// Two reports of a call differ by less than this if only one of them has milliseconds.
+const SAME_CALL_MS: u64 = 1_000;
 
 /// All that a report knows of one number.
 #[derive(Default)]
@@ -29,8 +33,18 @@ pub struct Call {
     pub at_ms: u64,
     pub call_id: Box<str>,
     pub by: Arc<Context>,
-    /// The check that counts, as far as they were read.
-    pub check: Option<Check>,
+    pub checks: Candidates,
+}
+
+/// The checks that may count for a call, among those read so far.
+#[derive(Clone, Copy, Default)]
+pub struct Candidates {
+    /// The nearest with the call's ID.
+    own: Option<Check>,
+    /// The nearest of the others.
+    other: Option<Check>,
+    /// The last of the others that was not after the call.
+    before: Option<Check>,
 }
 
 #[derive(Clone, Copy)]
@@ -43,7 +57,7 @@ pub struct Check {
 /// What a check has said.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Said {
-    /// From this time on one of its lists is too old.
+    /// From this time on, one of its lists or exemptions has expired.
     Clear {
         stale_ms: u64,
     },
@@ -64,13 +78,10 @@ pub struct OptOut {
 impl Number {
     /// Takes a call. One that was reported twice is one.
     pub fn called(&mut self, call: Call) {
-        let at = self.calls.partition_point(|known| known.at_ms < call.at_ms);
-        if !self.calls[at..]
-            .iter()
-            .take_while(|known| known.at_ms == call.at_ms)
-            .any(|known| known.call_id == call.call_id)
-        {
-            self.calls.insert(at, call);
+        let at = self.calls.partition_point(|known| known.at_ms + SAME_CALL_MS <= call.at_ms);
+        let mut near = self.calls[at..].iter().take_while(|known| known.at_ms < call.at_ms + SAME_CALL_MS);
+        if !near.any(|known| known.call_id == call.call_id) {
+            self.calls.insert(self.calls.partition_point(|known| known.at_ms < call.at_ms), call);
         }
     }
 
@@ -84,14 +95,14 @@ impl Number {
     }
 
     /// Takes a check. If it is CLEAR while an opt-out stood: how long after that was asked for.
-    pub fn checked(&mut self, check: Check, by: &Context) -> Option<u64> {
+    pub fn checked(&mut self, check: Check, call_id: &str, by: &Context) -> Option<u64> {
         let first = self.calls.partition_point(|call| call.at_ms + TOLERANCE_MS < check.at_ms);
         let window = u64::from(WINDOW_DAYS) * 86_400_000;
         for call in self.calls[first..].iter_mut().take_while(|call| call.at_ms <= check.at_ms + window) {
             let fits = Scope::Brand(by.brand.clone()).holds_for(Some(&call.by.brand), None)
                 && Scope::Campaign(by.campaign.clone()).holds_for(None, Some(&call.by.campaign));
-            if fits && call.check.is_none_or(|known| (known.at_ms, known.record) < (check.at_ms, check.record)) {
-                call.check = Some(check);
+            if fits {
+                call.consider(check, call_id);
             }
         }
         let standing = self.standing(check.at_ms, by).filter(|_| matches!(check.said, Said::Clear { .. }));
@@ -105,7 +116,7 @@ impl Number {
 
     /// What is wrong with a call, if anything is.
     pub fn violation(&self, call: &Call) -> Option<&'static str> {
-        match call.check.map(|check| check.said) {
+        match call.check().map(|check| check.said) {
             None => Some("unchecked"),
             Some(Said::Listed) => Some("listed"),
             Some(Said::Unknown) => Some("unknown"),
@@ -125,6 +136,30 @@ impl Number {
 // === impl Call ===
 
 impl Call {
+    fn consider(&mut self, check: Check, call_id: &str) {
+        let has_both_ids = !call_id.is_empty() && !self.call_id.is_empty();
+        let is_own = has_both_ids && *self.call_id == *call_id;
+        if has_both_ids && !is_own && check.at_ms > self.at_ms {
+            // It was made for a later call.
+            return;
+        }
+        let rank = |check: Check| (check.at_ms.abs_diff(self.at_ms), Reverse(check.record));
+        let nearer = |known: Option<Check>| known.filter(|known| rank(*known) < rank(check)).or(Some(check));
+        let Candidates { own, other, before } = self.checks;
+        self.checks = match is_own {
+            true => Candidates { own: nearer(own), other, before },
+            false if check.at_ms > self.at_ms => Candidates { own, other: nearer(other), before },
+            false => Candidates { own, other: nearer(other), before: nearer(before) },
+        };
+    }
+
+    /// The check that counts. The call's own does not if another found the number LISTED between it and the call.
+    fn check(&self) -> Option<Check> {
+        let Some(own) = self.checks.own else { return self.checks.other };
+        let overrules = |other: &Check| other.said == Said::Listed && other.at_ms > own.at_ms;
+        self.checks.before.filter(overrules).or(Some(own))
+    }
+
     /// As a violation of this kind.
     pub fn shown(&self, number: u64, kind: &str) -> v1::Violation {
         v1::Violation {
@@ -133,7 +168,7 @@ impl Call {
             called_at: moment(self.at_ms).to_string(),
             call_id: self.call_id.to_string(),
             call_record: self.record.to_string(),
-            check_record: self.check.map(|check| check.record.to_string()).unwrap_or_default(),
+            check_record: self.check().map(|check| check.record.to_string()).unwrap_or_default(),
         }
     }
 }
@@ -150,7 +185,13 @@ mod tests {
     }
 
     fn call() -> Call {
-        Call { record: RecordId(9, 0), at_ms: CALLED, call_id: "c".into(), by: Arc::new(of_brand("Acme")), check: None }
+        Call {
+            record: RecordId(9, 0),
+            at_ms: CALLED,
+            call_id: "c".into(),
+            by: Arc::new(of_brand("Acme")),
+            checks: Candidates::default(),
+        }
     }
 
     /// What becomes of a call for the brand Acme after these checks, each so long after it and for a brand.
@@ -158,13 +199,13 @@ mod tests {
         number.called(call());
         for (after, brand, said) in checks {
             let check = Check { record: RecordId(1, 0), at_ms: CALLED.saturating_add_signed(*after), said: *said };
-            number.checked(check, &of_brand(brand));
+            number.checked(check, "", &of_brand(brand));
         }
         number.violation(&number.calls[0])
     }
 
     #[test]
-    fn the_last_fitting_check_before_a_call_decides() {
+    fn the_nearest_fitting_check_decides() {
         let window = -31 * 86_400_000;
         for (checks, expected) in [
             (vec![], Some("unchecked")),
@@ -176,6 +217,7 @@ mod tests {
             (vec![(-5, "other", CLEAR)], Some("unchecked")),
             (vec![(-5, "", Said::Listed), (-9, "", CLEAR)], Some("listed")),
             (vec![(-9, "", Said::Listed), (-5, "", CLEAR), (9_000, "", Said::Listed)], None),
+            (vec![(-5, "", Said::Listed), (900, "", CLEAR)], Some("listed")),
             (vec![(-5, "", Said::Unknown)], Some("unknown")),
             (vec![(-5, "", Said::Clear { stale_ms: CALLED })], Some("stale")),
         ] {
@@ -185,6 +227,29 @@ mod tests {
                 "{:?}",
                 checks.iter().map(|c| c.0).collect::<Vec<_>>()
             );
+        }
+    }
+
+    #[test]
+    fn the_check_with_the_id_of_a_call_decides_unless_a_later_one_before_the_call_is_listed() {
+        for (checks, expected) in [
+            (vec![(-9_000, "c", CLEAR), (100, "", Said::Listed)], None),
+            (vec![(-9_000, "c", Said::Listed), (100, "", CLEAR)], Some("listed")),
+            (vec![(-9_000, "c", Said::Listed), (-5, "d", CLEAR)], Some("listed")),
+            (vec![(-9_000, "c", CLEAR), (-5, "d", Said::Unknown)], None),
+            (vec![(-9_000, "c", CLEAR), (-5_000, "d", Said::Listed), (100, "", CLEAR)], Some("listed")),
+            (vec![(-9_000, "d", Said::Listed), (-5, "c", CLEAR)], None),
+            (vec![(-9_000, "a scrub", CLEAR)], None),
+            (vec![(100, "d", CLEAR)], Some("unchecked")),
+        ] {
+            let mut number = Number::default();
+            number.called(call());
+            for (after, call_id, said) in &checks {
+                let check = Check { record: RecordId(1, 0), at_ms: CALLED.saturating_add_signed(*after), said: *said };
+                number.checked(check, call_id, &Context::default());
+            }
+            let named: Vec<_> = checks.iter().map(|check| (check.0, check.1)).collect();
+            assert_eq!(number.violation(&number.calls[0]), expected, "{named:?}");
         }
     }
 
@@ -207,5 +272,9 @@ mod tests {
         let mut number = Number::default();
         [call(), Call { call_id: "d".into(), ..call() }, call()].into_iter().for_each(|call| number.called(call));
         assert_eq!(number.calls.len(), 2);
+        number.called(Call { at_ms: CALLED + 750, ..call() });
+        assert_eq!(number.calls.len(), 2, "with and without milliseconds");
+        number.called(Call { at_ms: CALLED + 1_000, ..call() });
+        assert_eq!(number.calls.len(), 3);
     }
 }

@@ -20,16 +20,16 @@ const SCOPE: &str = "<h2>Scope and limits</h2>\n<ul>\n\
     <li>A status of \"met\" means only that the records show the evidence stated next to it. It does not establish the \
     Telemarketing Sales Rule (TSR) safe harbor, which also requires written procedures, training, monitoring and \
     enforcement, and that a prohibited call was the result of error. These records do not show those.</li>\n\
-    <li>Only calls that were reported to this system are evaluated. Each is matched to the last check of its number \
-    in the preceding 31 days that was made for the same brand and campaign, or for none. A check up to 2 seconds after \
-    the call also counts, to allow for clock differences.</li>\n\
+    <li>Only calls that were reported to this system are evaluated. Each is matched to a check of its number \
+    in the preceding 31 days that was made for the same brand and campaign, or for none: the one with its call ID, or \
+    else the nearest in time. A check up to 2 seconds after the call also counts, to allow for clock differences.</li>\n\
     <li>A violation in this report is a reported call without a valid CLEAR check, not a legal conclusion. The types \
     are <code>unchecked</code> (no matching check), <code>listed</code> and <code>unknown</code> (the result of the \
     check), <code>opted_out</code> (the check was CLEAR, but an opt-out was recorded before the call) and \
-    <code>stale</code> (the check was CLEAR, but a list that it used was too old by the time of the call).</li>\n\
-    <li>Apart from their effect on a check's result, opt-outs recorded more than 31 days before the period are not \
-    considered. Neither is an EBR or consent that ended, or a listing that was added, between a check and the \
-    call.</li>\n\
+    <code>stale</code> (the check was CLEAR, but a list or exemption that it used had expired by the time of the call).</li>\n\
+    <li>Apart from their effect on a check's result, opt-outs from before the audit log was opened or past its \
+    retention period are not considered. Neither is an EBR or consent that was revoked, or a listing that was added, \
+    between a check and the call.</li>\n\
     <li>Calling hours, consent for autodialed or prerecorded calls, and reassigned numbers are not checked.</li>\n\
     </ul>\n";
 

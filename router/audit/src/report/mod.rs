@@ -16,6 +16,7 @@ use dnc_core::ids::TenantId;
 use dnc_proof::entry::{CLUSTER, Kind, Shelf};
 use dnc_proto::v1;
 use jiff::Span;
+use jiff::civil::Date;
 use tokio::time::Instant;
 
 use self::tally::Tally;
@@ -69,14 +70,16 @@ impl Audit {
             (filter::date("start_date", &period.start_date)?, filter::date("end_date", &period.end_date)?);
         let (log, behind) = self.read(&folder, "report", Instant::now() + CATCH_UP.min(limit / 2)).await?;
         let (retention, mut unjudged) = (Retention::of(&self.cluster.known().catalog, &folder, today()), 0);
-        let mut tally = Tally::new(first..=last, &counted.list_ages);
+        let mut tally = Tally::new(first..=last, &counted.list_ages, &self.cluster.known().catalog);
         for (folder, kind) in
             [(&*folder, Kind::Calls), (&folder, Kind::Changes), (&folder, Kind::Checks), (CLUSTER, Kind::Changes)]
         {
             // A call rests on what came before its period, and a gap is closed after it.
             let days = match kind {
                 Kind::Changes if folder == CLUSTER => first..=last.saturating_add(Span::new().days(1)),
-                Kind::Changes | Kind::Checks if tally.has_calls() => {
+                // An opt-out of any age can be in force.
+                Kind::Changes if tally.has_calls() => Date::MIN..=last.saturating_add(Span::new().days(1)),
+                Kind::Checks if tally.has_calls() => {
                     first.saturating_sub(Span::new().days(calls::WINDOW_DAYS))
                         ..=last.saturating_add(Span::new().days(1))
                 }

@@ -32,8 +32,8 @@ pub fn of(report: &v1::AuditReport, counted: &v1::ComplianceReport) -> Vec<v1::S
             "Internal DNC list maintained and honored (iii)",
             (calls > 0).then(|| {
                 let said = format!(
-                    "Opt-outs added: {}. Reported calls after an opt-out: {}. Opt-outs recorded more than 31 \
-                     days before the period are not considered.",
+                    "Opt-outs added: {}. Reported calls after an opt-out: {}. Opt-outs from before the audit \
+                     log was opened, or past its retention period, are not considered.",
                     opt_outs.added, opt_outs.calls_after
                 );
                 (opt_outs.calls_after == 0, said)

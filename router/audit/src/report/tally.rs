@@ -1,10 +1,10 @@
 //! Counts what blocks say: pure.
 
-use std::collections::{BTreeMap, BinaryHeap};
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use dnc_core::registry::MAX_LIST_AGE_DAYS;
+use dnc_core::catalog::Catalog;
 use dnc_core::suppression::Scope;
 use dnc_proof::block::Block;
 use dnc_proof::entry::{Cause, Gap, Kind};
@@ -14,7 +14,7 @@ use foldhash::HashMap;
 use jiff::Span;
 use jiff::civil::Date;
 
-use super::calls::{Call, Check, Number, Said};
+use super::calls::{Call, Candidates, Check, Number, Said};
 use crate::archive::name::{BlockName, RecordId};
 use crate::search::Facts;
 use crate::{Error, words};
@@ -27,8 +27,10 @@ const MAX_NAMED: usize = 1_000;
 /// A report in the making.
 pub struct Tally {
     period: RangeInclusive<Date>,
-    /// The registries that the tenant is told of, and how old their lists may be.
-    registries: BTreeMap<String, u32>,
+    /// The registries that the tenant is told of.
+    registries: BTreeSet<String>,
+    /// The maximum age, in days, of each registry whose lists expire. Only for checks that do not say when they expire.
+    max_ages: BTreeMap<String, u16>,
     report: v1::AuditReport,
     opt_outs: v1::OptOutReport,
     numbers: HashMap<u64, Number>,
@@ -42,10 +44,12 @@ pub struct Tally {
 // === impl Tally ===
 
 impl Tally {
-    pub fn new(period: RangeInclusive<Date>, lists: &[v1::ListAge]) -> Tally {
+    pub fn new(period: RangeInclusive<Date>, lists: &[v1::ListAge], catalog: &Catalog) -> Tally {
+        let expiring = catalog.registries.values().filter(|registry| registry.kind.ages());
         Tally {
             period,
-            registries: lists.iter().map(|list| (list.registry.clone(), list.max_age_days)).collect(),
+            registries: lists.iter().map(|list| list.registry.clone()).collect(),
+            max_ages: expiring.map(|registry| (registry.name.clone(), registry.settings.max_age_days)).collect(),
             report: v1::AuditReport::default(),
             opt_outs: v1::OptOutReport::default(),
             numbers: HashMap::default(),
@@ -77,7 +81,8 @@ impl Tally {
         for head in block.records().heads() {
             for row in head.rows.filter(|row| !block.is_erased(*row)) {
                 let (record, by) = (RecordId(name.index, row), Arc::clone(&contexts[head.context]));
-                let call = Call { record, at_ms: head.at_ms, call_id: head.id.into(), by, check: None };
+                let call =
+                    Call { record, at_ms: head.at_ms, call_id: head.id.into(), by, checks: Candidates::default() };
                 self.numbers.entry(block.records().row(row).0).or_default().called(call);
                 (self.held, self.has_calls) = (self.held + 1, true);
             }
@@ -94,7 +99,7 @@ impl Tally {
                     words::SUPPRESSED | words::RELEASED if is_within || self.numbers.contains_key(&number) => {
                         self.opt_out(number, head.id, head.at_ms, outcome, is_within);
                     }
-                    words::SYNCED if is_within && self.registries.contains_key(outcome.detail("registry")) => {
+                    words::SYNCED if is_within && self.registries.contains(outcome.detail("registry")) => {
                         self.report.syncs.push(sync(outcome));
                     }
                     words::GAP if is_within => {
@@ -119,6 +124,7 @@ impl Tally {
             return;
         }
         opt_out.from_ms = opt_out.from_ms.min(at_ms);
+        opt_out.until_ms = opt_out.until_ms.min(time_of(outcome, "expires_at").unwrap_or(u64::MAX));
         opt_out.scope = Some(match outcome.detail("scope").split_once(' ') {
             Some(("brand", name)) => Scope::Brand(name.into()),
             Some(("campaign", name)) => Scope::Campaign(name.into()),
@@ -137,7 +143,7 @@ impl Tally {
                 counts[outcome] += 1;
                 if let Some(known) = self.numbers.get_mut(&number) {
                     let check = Check { record: RecordId(name.index, row), at_ms: head.at_ms, said: said[outcome] };
-                    honoured = known.checked(check, &facts.contexts[head.context]).unwrap_or(0).max(honoured);
+                    honoured = known.checked(check, head.id, &facts.contexts[head.context]).unwrap_or(0).max(honoured);
                 }
             }
         }
@@ -149,11 +155,12 @@ impl Tally {
 
     fn said(&self, outcome: &Outcome) -> Said {
         let stale = |(registry, date, _): (&str, Date, u64)| {
-            let days = self.registries.get(registry).copied().unwrap_or(MAX_LIST_AGE_DAYS.into());
-            words::midnight(date.saturating_add(Span::new().days(days + 1)))
+            let days = i32::from(*self.max_ages.get(registry)?);
+            Some(words::midnight(date.saturating_add(Span::new().days(days + 1))))
         };
+        let expiry = || time_of(outcome, words::VALID_UNTIL).or_else(|| lists(outcome).filter_map(stale).min());
         match outcome.verdict.as_str() {
-            "CLEAR" => Said::Clear { stale_ms: lists(outcome).map(stale).min().unwrap_or(u64::MAX) },
+            "CLEAR" => Said::Clear { stale_ms: expiry().unwrap_or(u64::MAX) },
             "LISTED" => Said::Listed,
             _ => Said::Unknown,
         }
@@ -220,6 +227,11 @@ impl Tally {
             ..report
         }
     }
+}
+
+/// The time in a detail of a record, if it has one.
+fn time_of(outcome: &Outcome, detail: &str) -> Option<u64> {
+    outcome.detail(detail).parse().ok().map(words::millis)
 }
 
 /// The lists of a verdict: registry, date and version.

@@ -4,6 +4,7 @@ mod archiving;
 mod keeping;
 mod reading;
 mod verifying;
+mod violations;
 
 use std::path::{Path, PathBuf};
 
