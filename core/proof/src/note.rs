@@ -69,9 +69,12 @@ impl PublicKey {
         self.role
     }
 
-    /// Whether one of these lines is the log's signature of the body.
+    /// Whether these lines have the log's signature of the body, and no invalid signature that names the same key.
     pub fn has_signed(&self, body: &str, lines: &str) -> bool {
-        self.role == Role::Log && self.signatures(lines).any(|signature| self.verifies(body, &signature))
+        let mut signatures = self.signatures(lines).peekable();
+        self.role == Role::Log
+            && signatures.peek().is_some()
+            && signatures.all(|signature| self.verifies(body, &signature))
     }
 
     /// When the witness has signed the body, seconds since 1970, if one of these lines shows that it has.

@@ -70,6 +70,16 @@ mod tests {
     use crate::note::{Role, SigningKey};
 
     #[test]
+    fn a_witness_rejects_a_bad_signature_of_the_logs_key_and_ignores_other_keys() {
+        let key = |seed| SigningKey::new("log", Role::Log, &[seed; 32]).expect("a name");
+        let tree = Tree { size: 1, root: leaf(b"a") };
+        let valid = request(1, &[], &Checkpoint::sign(tree, &key(1)));
+        let with = |line: String| judge(&format!("{valid}{line}"), key(1).public(), &tree).map(drop);
+        assert_eq!(with(key(1).sign("other\n")).map_err(Refusal::status), Err(403));
+        assert_eq!(with(key(2).sign("other\n")), Ok(()));
+    }
+
+    #[test]
     fn a_witness_signs_a_log_that_grew_and_neither_a_shorter_nor_a_rewritten_one() {
         let key = SigningKey::new("log", Role::Log, &[1; 32]).expect("a name");
         let hashes = |entries: &str| entries.bytes().map(|entry| leaf(&[entry])).collect::<Vec<_>>();
