@@ -55,6 +55,9 @@ pub enum Error {
          `shorten` option to confirm"
     )]
     Shortens,
+    /// A legal hold forbids the change.
+    #[error("a legal hold forbids shortening the audit retention and turning recording off; release the hold first")]
+    Held,
     /// The cluster's feature level is too low.
     #[error("this setting needs feature level {TENANT_ISOLATION}; `dnc cluster upgrade` shows the remaining steps")]
     NotUpgraded,
@@ -71,7 +74,7 @@ impl Failure for Error {
             Error::Invalid(_) => Kind::Invalid,
             Error::Unknown => Kind::NotFound,
             Error::Denied(..) | Error::Loosens(_) => Kind::Forbidden,
-            Error::Shortens | Error::NotUpgraded => Kind::Precondition,
+            Error::Shortens | Error::Held | Error::NotUpgraded => Kind::Precondition,
             Error::Change(why) => why.kind(),
         }
     }

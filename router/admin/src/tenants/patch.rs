@@ -170,6 +170,7 @@ fn limit_source(options: &mut TenantOptions, name: &str, days: u32, today: Date)
 }
 
 fn audit_policy(mut policy: Policy, asked: &v1::SetAuditPolicyRequest) -> Result<Policy, Error> {
+    let was_recording = policy.recording != Recording::Off;
     if !asked.recording.is_empty() {
         let known = Recording::ALL.into_iter().find(|known| known.as_str() == asked.recording);
         policy.recording = known.ok_or_else(|| Invalid::new("recording", "must be off, best_effort or strict"))?;
@@ -190,6 +191,9 @@ fn audit_policy(mut policy: Policy, asked: &v1::SetAuditPolicyRequest) -> Result
             _ => return Err(Invalid::new(field, format!("must be 1 to {MAX_KEEP_DAYS}")).into()),
         };
         shortens |= days < std::mem::replace(kept, days);
+    }
+    if policy.hold.is_some() && (shortens || (was_recording && policy.recording == Recording::Off)) {
+        return Err(Error::Held);
     }
     if shortens && !asked.shorten { Err(Error::Shortens) } else { Ok(policy) }
 }

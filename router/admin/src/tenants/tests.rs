@@ -167,3 +167,25 @@ async fn what_cannot_be_held_or_required_is_refused() {
     assert!(bad.to_string().contains("name: a name may contain only"), "{bad}");
     assert_eq!(tenants.get("acme").await.expect_err("none").kind(), Kind::NotFound);
 }
+
+#[tokio::test]
+async fn a_legal_hold_rejects_shorter_retention_and_turning_recording_off() {
+    let tenants = Tenants::new(Fake::founded().into());
+    let set = async |audit| {
+        let asked = v1::TenantSettingsPatch { audit: Some(audit), ..Default::default() };
+        tenants.patch(&admin(), dnc_core::tenant::DEFAULT_TENANT_ID, &asked).await
+    };
+    let hold = |reason: &str| v1::SetAuditPolicyRequest { hold: Some(reason.into()), ..Default::default() };
+    let recording = |mode: &str| v1::SetAuditPolicyRequest { recording: mode.into(), ..Default::default() };
+    let keep = |days| v1::SetAuditPolicyRequest { keep_calls_days: days, shorten: true, ..Default::default() };
+    set(hold("demand letter")).await.expect("held");
+    set(recording("strict")).await.expect("more recording is allowed");
+    set(keep(30_000)).await.expect("longer retention is allowed");
+    for asked in [keep(1), recording("off")] {
+        assert!(matches!(set(asked).await, Err(Error::Held)));
+    }
+    set(hold("")).await.expect("released");
+    for asked in [keep(1), recording("off")] {
+        set(asked).await.expect("allowed without a hold");
+    }
+}

@@ -1,6 +1,7 @@
 //! What was said of a person, erased. What ended when stays, and with it what keeps the number from being called.
 
-use dnc_core::catalog::Refusal;
+use dnc_cluster::decide;
+use dnc_core::catalog::{Change, Refusal};
 use dnc_core::command::{ShardCommand, ShardReply};
 use dnc_core::erasure::{self, Erased};
 use dnc_core::ids::TenantId;
@@ -46,6 +47,11 @@ impl Suppressions {
         let (now, needed) = (known.catalog.level, erasure::LEVEL);
         if now < needed {
             return Err(Error::Early(Refusal::LevelTooLow { now, needed }));
+        }
+        // Read through the meta group's log, so that a router with an outdated catalog cannot miss a hold.
+        let (_, known) = decide::propose(&self.cluster, &Change::Read, deadline).await.map_err(Error::HoldUnknown)?;
+        if known.catalog.tenants.get(&tenant).is_some_and(|tenant| tenant.audit.hold.is_some()) {
+            return Err(Error::Held);
         }
         let request = new_request();
         let command = ShardCommand::Erase { number, tenant, dry_run: asked.dry_run };

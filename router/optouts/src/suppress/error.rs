@@ -6,6 +6,7 @@ use dnc_core::ids::RequestId;
 use dnc_core::registry::RegistryKind;
 
 use dnc_cluster::QueryError;
+use dnc_cluster::decide::ChangeError;
 use dnc_core::failure::{Failure, Invalid, Kind};
 
 /// Why an opt-out was not added, removed, verified or found.
@@ -65,6 +66,12 @@ pub enum Error {
     /// Not all members of the cluster can do it yet.
     #[error(transparent)]
     Early(Refusal),
+    /// A legal hold forbids erasure.
+    #[error("the tenant is under a legal hold; nothing can be erased until the hold is released")]
+    Held,
+    /// The current catalog could not be read.
+    #[error("cannot check for a legal hold, so nothing was erased: {0}")]
+    HoldUnknown(#[source] ChangeError),
     /// The catalog is not here yet.
     #[error("this router has not loaded the catalog yet; nothing was changed, so it is safe to retry")]
     NotReady,
@@ -121,7 +128,8 @@ impl Failure for Error {
             Error::BulkRegistry(_) | Error::Closed(_) | Error::SeveralScopes(_) | Error::Early(_) => Kind::Precondition,
             Error::Refused(ShardRefusal::WrongShard | ShardRefusal::BadBatch(_) | ShardRefusal::BadRun)
             | Error::Unexpected => Kind::Internal,
-            Error::Refused(_) => Kind::Precondition,
+            Error::Refused(_) | Error::Held => Kind::Precondition,
+            Error::HoldUnknown(why) => why.kind(),
             Error::Busy(_) => Kind::Exhausted,
             Error::NotDone { .. }
             | Error::Unknown { .. }

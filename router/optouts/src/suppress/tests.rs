@@ -214,3 +214,17 @@ async fn one_tenants_removal_leaves_the_others_entries() {
     assert_eq!(rooms.remove(TENANT, named.clone()).await.expect("nothing of its own").removed, 0);
     assert_eq!(rooms.remove(TenantId(7), named).await.expect("removed").removed, 1);
 }
+
+#[tokio::test]
+async fn a_legal_hold_rejects_erasure_before_anything_is_written() {
+    let fake = Fake::founded();
+    let policy = dnc_core::audit::Policy { hold: Some("demand letter".into()), ..Default::default() };
+    fake.change(dnc_core::catalog::Change::SetAuditPolicy { tenant: TENANT, edition: 1, policy });
+    for dry_run in [true, false] {
+        let asked = Erasure { phone_number: "2015550100".into(), dry_run };
+        let error = rooms(&fake).erase(TENANT, asked).await.expect_err("held");
+        assert!(matches!(error, Error::Held), "{error}");
+        assert_eq!(error.kind(), Kind::Precondition);
+    }
+    assert!(fake.written().is_empty());
+}
