@@ -156,6 +156,24 @@ pub(super) fn is_text_message(name: &str) -> bool {
     words(name).iter().any(|word| is_among("sms text whatsapp", word))
 }
 
+/// Whether a column is about email, mail or text messages.
+pub(super) fn is_other_channel(name: &str) -> bool {
+    normal(name).contains("email") || words(name).iter().any(|word| NOT_CALLS.contains(&word.as_str()))
+}
+
+/// The value of a cell that says only yes or no.
+pub(super) fn yes_or_no(text: &str) -> Option<bool> {
+    bars(text, false).filter(|yes| bars(text, true) == Some(!yes))
+}
+
+/// Whether a status says that a request was not granted, or not yet.
+pub(super) fn denies(text: &str) -> bool {
+    is_among(
+        "no false denied rejected declined refused notapproved pending onhold keep canceled cancelled",
+        &normal(text),
+    )
+}
+
 /// Whether the name of a file or sheet says that its people may be called.
 pub(super) fn names_callable_people(name: &str) -> bool {
     let name = format!(" {} ", words(name.rsplit('/').next().unwrap_or(name)).join(" "));

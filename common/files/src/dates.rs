@@ -83,15 +83,18 @@ impl Dates {
 
 /// Whether a text is a date that stands for "no date": the zero of a database or a spreadsheet.
 pub fn is_placeholder_date(text: &str) -> bool {
+    let text = text.to_ascii_lowercase().replace("jan", "1").replace("dec", "12");
     let mut parts = text.split(|c: char| !c.is_ascii_digit());
     let parts: [&str; 3] = std::array::from_fn(|_| parts.next().unwrap_or_default());
     let (year, rest) =
         if parts[0].len() == 4 { (parts[0], [parts[1], parts[2]]) } else { (parts[2], [parts[0], parts[1]]) };
-    let ([Ok(one), Ok(other)], 4) = (rest.map(str::parse::<u8>), year.len()) else { return false };
-    matches!(
-        (year.parse::<u16>(), one.min(other), one.max(other)),
-        (Ok(..=1904), ..) | (Ok(1970), 1, 1) | (Ok(1969), 12, 31)
-    )
+    let ([Ok(one), Ok(other)], Ok(value)) = (rest.map(str::parse::<u8>), year.parse::<u16>()) else { return false };
+    match (year.len(), value, one.min(other), one.max(other)) {
+        (4, ..=1904, ..) | (4, 1970, 1, 1) | (4, 1969, 12, 31) => true,
+        // The same dates, and 0001-01-01, after a spreadsheet has dropped the century.
+        (2, 0, ..=1, ..=1) | (2, 1 | 4 | 70, 1, 1) | (2, 99, 12, 30 | 31) | (2, 69, 12, 31) => true,
+        _ => false,
+    }
 }
 
 /// A text without what nobody sees in it: some programs put a narrow space in front of AM and PM.

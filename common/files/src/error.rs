@@ -125,6 +125,11 @@ pub enum LineError {
     /// A row of a removal file that says that its number must not be called.
     #[error("the row is marked do-not-call: delete it, or pass --csv-column to remove the numbers of all rows")]
     MarkedDoNotCall,
+    /// A row of a removal file with a decision other than yes.
+    #[error(
+        "a yes/no or status column does not approve this removal: delete the row, or pass --csv-column to remove the numbers of all rows"
+    )]
+    NotApproved,
 }
 
 /// Why a list file is refused.
@@ -396,6 +401,14 @@ pub enum ListFileError {
         file: String,
         /// What is wrong with it.
         why: String,
+    },
+    /// A sheet of notes that cannot be skipped.
+    #[error(
+        "{file}: this sheet is not a table but may contain a phone number; delete it, or save each table as a CSV file"
+    )]
+    SheetOfNotes {
+        /// The workbook's name and the sheet's.
+        file: String,
     },
     /// A default country that does not exist, or impossible national digits.
     #[error(

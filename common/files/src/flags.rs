@@ -1,6 +1,6 @@
 //! The columns that decide whether a row's numbers belong on a list.
 
-use super::columns::{bars, owner_words, status_bars};
+use super::columns::{bars, denies, owner_words, status_bars, yes_or_no};
 use super::decode::text_of;
 use super::split::{Splitter, is_blank};
 
@@ -11,6 +11,10 @@ pub(super) struct Flags {
     /// Columns such as an opt-out date or a litigator mark. They select no rows, but can contradict a flag.
     pub warnings: Vec<usize>,
     pub statuses: Vec<Status>,
+    /// In a removal file: the columns of yes and no, in which a row needs a yes.
+    pub approvals: Vec<usize>,
+    /// In a removal file: the other columns, in which a row must not say that its removal is denied or pending.
+    pub decisions: Vec<usize>,
 }
 
 /// A column that says whether a number must not be called.
@@ -88,6 +92,13 @@ impl Flags {
             .copied()
             .find(warns)
             .or_else(|| statuses.find(|&at| status_bars(&text_of(cell(at))) == Some(true)))
+    }
+
+    /// Whether no column of a removal file withholds approval from this row.
+    pub fn approves(&self, cells: &Splitter) -> bool {
+        let cell = |at: &usize| text_of(cells.field(*at).unwrap_or_default());
+        self.approvals.iter().all(|at| yes_or_no(&cell(at)) == Some(true))
+            && !self.decisions.iter().any(|at| denies(&cell(at)))
     }
 
     /// A status column that shows, with this row, that not every row is an opt-out.

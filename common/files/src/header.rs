@@ -33,6 +33,8 @@ pub(super) struct Header {
     pub flags: Flags,
     /// Those that are not read, and in which a phone number makes its row invalid.
     pub watched: Vec<usize>,
+    /// Those of them that no note names, so that a phone number with a short remark makes its row invalid too.
+    pub unnoted: Vec<usize>,
     /// Decisions that the user should know about.
     pub notes: Vec<String>,
     /// Whether the file has no header, so that the names are `column 1` and so on.

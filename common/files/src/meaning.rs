@@ -1,17 +1,14 @@
 //! Decides what each column of a table means, from its name and its content.
 
 use super::columns::{
-    Role, area_owner_words, bars, is_deletion, is_never_called, is_statistic, is_text_message, mentions_dnc,
-    owner_words, status_bars,
+    Role, area_owner_words, bars, is_deletion, is_never_called, is_other_channel, is_statistic, is_text_message,
+    mentions_dnc, owner_words, status_bars, yes_or_no,
 };
 use super::flags::Flag;
 use super::header::Header;
 use super::name::some_of;
-use super::sample::{Content, Sample};
+use super::sample::{Content, MAX_ANNOTATED, Sample};
 use super::{Options, Purpose};
-
-/// The longest cell that is a number with a remark, rather than a message that mentions one.
-const MAX_ANNOTATED: usize = 40;
 
 // === impl Header ===
 
@@ -55,6 +52,12 @@ impl Header {
             }
             if selected.is_none() && matches!(role, Role::Warning | Role::Status | Role::Party | Role::Other) {
                 self.watched.push(column);
+                self.unnoted.extend((content.mentions == 0).then_some(column));
+                if options.purpose == Purpose::OptOutRemoval && matches!(role, Role::Status | Role::Other) {
+                    let is_approval = content.all(|cell| yes_or_no(cell).is_some());
+                    let columns = if is_approval { &mut self.flags.approvals } else { &mut self.flags.decisions };
+                    columns.extend((!is_other_channel(&self.names[column])).then_some(column));
+                }
             }
             if (content.phones > 0 && (selected.is_some() || role == Role::Unrelated))
                 || (content.mentions > 0 && role == Role::Other)
@@ -75,6 +78,13 @@ impl Header {
         unread.retain(|column| !self.numbers.contains(column));
         self.note("chosen by content", &by_content);
         self.note("not read, although they may contain phone numbers", &unread);
+        if options.purpose == Purpose::Leads {
+            let marks = |&at: &usize| contents[at].any(|cell| status_bars(cell) == Some(true));
+            let statuses = self.flags.statuses.iter().map(|status| status.column).filter(marks);
+            let columns: Vec<usize> = self.flags.warnings.iter().copied().chain(statuses).collect();
+            self.note("other columns that may mark people not to call, and were not applied", &columns);
+        }
+        self.note("a row is removed only with yes in", &self.flags.approvals.clone());
         self.keep_flags_for(options.purpose);
     }
 

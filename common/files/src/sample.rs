@@ -9,6 +9,8 @@ use dnc_core::number::PhoneNumber;
 
 /// The most rows in a sample.
 const MAX_ROWS: usize = 1_000;
+/// The longest cell that is a number with a remark, rather than a message that mentions one.
+pub(super) const MAX_ANNOTATED: usize = 40;
 
 /// Rows that are not blank and can be split.
 pub(super) struct Sample {
@@ -27,9 +29,7 @@ pub(super) struct Content<'a> {
 
 /// Whether a whole cell is one or more numbers that can be dialed. `scratch` saves an allocation per call.
 pub(super) fn is_phone(cell: &[u8], country: Country, scratch: &mut Vec<PhoneNumber>) -> bool {
-    // This runs on most cells of a file, so text, dates and amounts must be ruled out quickly.
-    let least = if country.is_nanp() { 10 } else { 8 };
-    if cell.len() < least || cell.iter().filter(|byte| byte.is_ascii_digit()).count() < least {
+    if !has_enough_digits(cell, country) {
         return false;
     }
     let is_time = cell[4..].contains(&b':') || (cell[4] == b'-' && time::iso(cell).is_some());
@@ -39,6 +39,17 @@ pub(super) fn is_phone(cell: &[u8], country: Country, scratch: &mut Vec<PhoneNum
     scratch.clear();
     cell::numbers(cell, &|text| country.separated_number(text), scratch).is_ok()
         && scratch.iter().all(|number| PhoneNumber::asked(number.to_u64()).is_ok())
+}
+
+/// Whether a cell is a phone number with a short remark.
+pub(super) fn is_annotated_phone(cell: &[u8], country: Country, scratch: &mut Vec<PhoneNumber>) -> bool {
+    has_enough_digits(cell, country) && cell.len() <= MAX_ANNOTATED && mentions_phone(&text_of(cell), country, scratch)
+}
+
+/// These tests run on most cells of a file, so text, dates and amounts must be ruled out quickly.
+fn has_enough_digits(cell: &[u8], country: Country) -> bool {
+    let least = if country.is_nanp() { 10 } else { 8 };
+    cell.len() >= least && cell.iter().filter(|byte| byte.is_ascii_digit()).count() >= least
 }
 
 /// Whether a cell has a phone number among its words, and is not one itself.

@@ -10,7 +10,7 @@ use super::header::{self, Header};
 use super::input::Input;
 use super::records::{Record, Records};
 use super::rejects::Cells;
-use super::sample::is_phone;
+use super::sample::{is_annotated_phone, is_phone};
 use super::split::{self, Splitter};
 use super::{Encoding, Format, LeadPhone, LineError, ListFileError, Options, Purpose, ReadAs, cell, text};
 use dnc_core::number::PhoneNumber;
@@ -166,7 +166,9 @@ impl Table {
         let (cells, home, scratch) = (&self.records.splitter, self.home, &mut self.scratch);
         phones_of(header, home, cells, &mut self.phones, scratch);
         let mut watched = header.watched.iter().copied().chain(header.names.len()..cells.count());
-        let is_unread = watched.any(|at| is_phone(cells.field(at).unwrap_or_default(), home, scratch));
+        let cell = |at: usize| cells.field(at).unwrap_or_default();
+        let is_unread = watched.any(|at| is_phone(cell(at), home, scratch))
+            || header.unnoted.iter().any(|&at| is_annotated_phone(cell(at), home, scratch));
         let unread = is_unread.then_some(LineError::UnreadNumber);
         if self.purpose == Purpose::Leads {
             let is_wide =
@@ -347,6 +349,9 @@ fn select(
     let (flags, mut bad) = (&header.flags, None);
     if purpose == Purpose::OptOutRemoval && flags.contradiction(cells).is_some() {
         return (Held::Numbers, Some(LineError::MarkedDoNotCall));
+    }
+    if !flags.approves(cells) {
+        return (Held::Numbers, Some(LineError::NotApproved));
     }
     for phone in phones {
         let number = match (purpose, flags.bars(phone.column, cells)) {

@@ -161,6 +161,9 @@ impl Workbook<'_> {
             match visit(&file, own_name, &mut lines) {
                 // A sheet of notes next to the list, unless it may contain a number.
                 Err(error) if error.is_no_table() && !lines.holds_number().map_err(broken)? => skipped.push(file),
+                Err(ListFileError::UnknownFormat { .. } | ListFileError::Prose { .. }) if sheets.len() > 1 => {
+                    return Err(ListFileError::SheetOfNotes { file });
+                }
                 result => result?,
             }
         }

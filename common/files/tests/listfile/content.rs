@@ -32,6 +32,8 @@ fn a_column_that_is_not_read_is_named() {
     assert!(error("from,to\n2015550199,2015550100\n").contains("candidates: from, to"));
     let late = format!("phone,other\n{}2015550100,2015550101\n", "2015550100,\n".repeat(1_000));
     assert_eq!(bad_lines(reading("list.csv", late)), [(1_002, LineError::UnreadNumber)]);
+    let late = format!("phone,other\n{}2015550100,201-555-0101 (wife)\n", "2015550100,\n".repeat(1_000));
+    assert_eq!(bad_lines(reading("list.csv", late)), [(1_002, LineError::UnreadNumber)]);
     assert!(matches!(reading("list.csv", "A|2015550100\nD|2015550101\n"), Err(ListFileError::ChangeList { .. })));
 }
 
@@ -48,6 +50,26 @@ fn a_removal_guesses_no_column_and_keeps_rows_that_are_marked_do_not_call() {
         "phone,Last Reply\n2015550100,hi\n2015550101,STOP\n",
     ] {
         assert_eq!(bad_lines(read(content)), [(3, LineError::MarkedDoNotCall)], "{content}");
+    }
+}
+
+#[test]
+fn a_removal_keeps_rows_that_another_column_does_not_approve() {
+    let removal = Options { purpose: Purpose::OptOutRemoval, ..Options::default() };
+    let read = |name, first, second| {
+        reading_with("list.csv", format!("phone,{name}\n2015550100,{first}\n2015550101,{second}\n"), &removal)
+    };
+    for (name, yes, no) in [
+        ("Remove", "yes", "no"),
+        ("Remove", "x", ""),
+        ("Consent", "1", "0"),
+        ("Status", "approved", "denied"),
+        ("Legal review", "done", "Pending"),
+    ] {
+        assert_eq!(bad_lines(read(name, yes, no)), [(3, LineError::NotApproved)], "{name}");
+    }
+    for (name, first, second) in [("Email Opt Out", "yes", "no"), ("City", "Newark", ""), ("Status", "new", "sold")] {
+        assert_eq!(read(name, first, second).unwrap().1, [A, B], "{name}");
     }
 }
 
@@ -106,5 +128,8 @@ fn a_timestamp_has_its_earlier_day_and_a_placeholder_has_none() {
     assert!(
         ["1970-01-01T00:00:00Z", "1/1/1900", "12/31/1969 19:00", "0000-00-00"].into_iter().all(is_placeholder_date)
     );
-    assert!(!["1970-01-02", "1/1/26", "", "1900"].into_iter().any(is_placeholder_date));
+    assert!(
+        ["1/1/00", "1/0/00 0:00", "12/30/99", "30-Dec-99", "1-Jan-70", "01.01.01"].into_iter().all(is_placeholder_date)
+    );
+    assert!(!["1970-01-02", "1/1/26", "1/2/00", "1-Jan-26", "", "1900"].into_iter().any(is_placeholder_date));
 }

@@ -168,3 +168,10 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn columns_that_mark_people_not_to_call_are_named() {
+    let found = read("Phone,Litigator,Status,Stage\n2015550100,yes,NEW,a\n2015550101,no,DNC,b\n");
+    let notes = found.tables[0].notes.join("; ");
+    assert!(notes.ends_with("were not applied: Litigator, Status"), "{notes}");
+}

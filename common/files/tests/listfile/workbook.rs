@@ -130,6 +130,15 @@ fn hidden_sheets_are_read_except_for_removals() {
 }
 
 #[test]
+fn a_sheet_of_notes_with_a_phone_number_is_named_with_what_to_do() {
+    let row = |line: u32, cell: &str| format!("<row r=\"{line}\">{}</row>", text(&format!("A{line}"), cell));
+    let notes = [row(1, "Exported for the spring campaign"), row(2, "Questions? Call the help desk at 201-555-0199")];
+    let book = workbook(&[("People", &[row(1, "Phone"), row(2, "2015550100")].concat()), ("Read me", &notes.concat())]);
+    let error = reading("book.xlsx", book).unwrap_err().to_string();
+    assert!(error.starts_with("book.xlsx/Read me: this sheet is not a table"), "{error}");
+}
+
+#[test]
 fn a_merged_cell_counts_for_each_of_its_rows() {
     let rows = [
         format!("<row r=\"1\">{}{}</row>", text("A1", "phone"), text("B1", "ends")),

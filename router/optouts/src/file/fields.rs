@@ -7,7 +7,7 @@ use dnc_core::failure::MAX_ID_BYTES;
 use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::suppression::MAX_TEXT;
 use dnc_files::spreadsheet::original;
-use dnc_files::{Dates, is_placeholder_date};
+use dnc_files::{Dates, LineError, is_placeholder_date};
 
 use super::mapping::plain;
 use super::opt_outs::Line;
@@ -77,6 +77,8 @@ pub struct Fields {
     headers: BTreeSet<String>,
     seen_dates: BTreeMap<String, u64>,
     shortened: u64,
+    /// The headers of the columns whose first cell is a date.
+    starting_with_date: BTreeSet<String>,
 }
 
 impl Fields {
@@ -95,7 +97,17 @@ impl Fields {
             columns.insert(plain(&mapping.column), (*field, Match::Mapped));
         }
         let (dates, headers, seen_dates) = (Dates::of(std::iter::empty()), BTreeSet::new(), BTreeMap::new());
-        Ok(Self { usual, columns, mappings, dates, now_ms, headers, seen_dates, shortened: 0 })
+        Ok(Self {
+            usual,
+            columns,
+            mappings,
+            dates,
+            now_ms,
+            headers,
+            seen_dates,
+            shortened: 0,
+            starting_with_date: BTreeSet::new(),
+        })
     }
 
     /// The field that a column is stored as.
@@ -112,9 +124,9 @@ impl Fields {
             let text = &text[..text.floor_char_boundary(kept_bytes(*field, *by))];
             let target = match field {
                 Field::RequestedAt => {
-                    match self.request_date(text) {
-                        Some(date) => item.requested_at = date,
-                        None => drop(item.metadata.insert(UNREAD_DATE.into(), text.into())),
+                    match self.latest_request_date(line) {
+                        Ok(date) => item.requested_at = date,
+                        Err(text) => drop(item.metadata.insert(UNREAD_DATE.into(), text.into())),
                     }
                     continue;
                 }
@@ -144,9 +156,12 @@ impl Fields {
 
     /// Examines a line in the first pass, and returns why the cluster would reject its cells.
     pub(super) fn examine(&mut self, line: &Line) -> Option<String> {
-        for (name, _) in line.cells.iter() {
+        for (name, text) in line.cells.iter() {
             if !self.headers.contains(name) {
                 self.headers.insert(name.clone());
+                if matches!(self.dates.timestamp(text), Ok(_) | Err(LineError::DayOrMonth)) {
+                    self.starting_with_date.insert(name.clone());
+                }
             }
         }
         let cells = self.cells(line);
@@ -155,10 +170,10 @@ impl Fields {
         }
         self.shortened +=
             cells.iter().filter(|(field, (by, text))| text.len() > kept_bytes(**field, *by)).count() as u64;
-        if let Some((_, date)) = cells.get(&Field::RequestedAt) {
+        for date in self.request_dates(line) {
             // Beyond the limit, only the count is off.
-            if self.seen_dates.len() < MAX_DATES || self.seen_dates.contains_key(*date) {
-                *self.seen_dates.entry((*date).to_owned()).or_default() += 1;
+            if self.seen_dates.len() < MAX_DATES || self.seen_dates.contains_key(date) {
+                *self.seen_dates.entry(date.to_owned()).or_default() += 1;
             }
         }
         self.fault(line)
@@ -194,7 +209,8 @@ impl Fields {
                 .push(format!("{} names, notes or other cells are too long and are stored shortened", self.shortened));
         }
         let is_date = |name: &&String| {
-            self.meaning(name).is_none() && ["date", "time", "created"].iter().any(|word| plain(name).contains(word))
+            let is_named_so = ["date", "time", "created"].iter().any(|word| plain(name).contains(word));
+            self.meaning(name).is_none() && (is_named_so || self.starting_with_date.contains(*name))
         };
         let has_date = !self.seen_dates.is_empty() || !self.usual.requested_at.is_empty();
         if let Some(name) = self.headers.iter().find(is_date).filter(|_| !has_date) {
@@ -209,15 +225,36 @@ impl Fields {
     /// The filled cells of a line, by field.
     fn cells<'a>(&self, line: &'a Line) -> BTreeMap<Field, (Match, &'a str)> {
         let mut cells: BTreeMap<Field, (Match, &str)> = BTreeMap::new();
-        for (name, text) in line.cells.iter().filter(|(name, text)| !name.is_empty() && !text.is_empty()) {
-            let Some(&(field, by)) = self.columns.get(&plain(name)) else { continue };
-            let is_flag = by == Match::FlagOrDate && text.bytes().filter(u8::is_ascii_digit).count() < 4;
-            let is_absent = is_flag || (field == Field::RequestedAt && is_placeholder_date(text));
-            if !is_absent && cells.get(&field).is_none_or(|(other, _)| by < *other) {
-                cells.insert(field, (by, original(text)));
+        for (field, by, text) in self.filled(line) {
+            if cells.get(&field).is_none_or(|(other, _)| by < *other) {
+                cells.insert(field, (by, text));
             }
         }
         cells
+    }
+
+    /// Each cell of a line that has a value for a field.
+    fn filled<'a>(&self, line: &'a Line) -> impl Iterator<Item = (Field, Match, &'a str)> {
+        line.cells.iter().filter(|(name, text)| !name.is_empty() && !text.is_empty()).filter_map(|(name, text)| {
+            let &(field, by) = self.columns.get(&plain(name))?;
+            let is_flag = by == Match::FlagOrDate && text.bytes().filter(u8::is_ascii_digit).count() < 4;
+            let is_absent = is_flag || (field == Field::RequestedAt && is_placeholder_date(text));
+            (!is_absent).then(|| (field, by, original(text)))
+        })
+    }
+
+    /// The request dates of a line: that of the mapped column, or else all.
+    fn request_dates<'a>(&self, line: &'a Line) -> Vec<&'a str> {
+        let dates = || self.filled(line).filter(|(field, ..)| *field == Field::RequestedAt);
+        let is_mapped = dates().any(|(_, by, _)| by == Match::Mapped);
+        let dates = dates().filter(|(_, by, _)| !is_mapped || *by == Match::Mapped);
+        dates.map(|(.., text)| &text[..text.floor_char_boundary(MAX_ID_BYTES)]).collect()
+    }
+
+    /// The latest request date of a line, because it ends the most exemptions; or the text of one that cannot be read.
+    fn latest_request_date<'a>(&self, line: &'a Line) -> Result<String, &'a str> {
+        let later = |latest: String, text| Ok(latest.max(self.request_date(text).ok_or(text)?));
+        self.request_dates(line).into_iter().try_fold(String::new(), later)
     }
 
     fn request_date(&self, text: &str) -> Option<String> {

@@ -186,6 +186,22 @@ mod tests {
     }
 
     #[test]
+    fn the_latest_of_several_request_dates_counts_unless_one_column_is_mapped() {
+        let text =
+            "Phone,Request Date,Opt-Out Date\n2015550100,2025-01-05,2026-11-20\n2015550101,2026-11-20,2025-01-05\n";
+        let dates =
+            |mappings| items(text, mappings).unwrap().1.into_iter().map(|it| it.requested_at).collect::<Vec<_>>();
+        assert_eq!(dates(&[]), ["2026-11-20T00:00:00Z"; 2]);
+        assert_eq!(dates(&["requested_at=Request Date"]), ["2025-01-05T00:00:00Z", "2026-11-20T00:00:00Z"]);
+    }
+
+    #[test]
+    fn a_column_of_dates_that_is_not_used_is_named_whatever_it_is_called() {
+        let (survey, _) = items("Phone,Asked on\n2015550100,3/4/2020\n", &[]).unwrap();
+        assert!(survey.warnings.concat().contains("requested_at=Asked on"), "{:?}", survey.warnings);
+    }
+
+    #[test]
     fn a_date_that_cannot_be_read_blocks_no_opt_out_and_is_reported() {
         let (survey, items) = items("phone,opt_out_date\n2015550100,3/4/2020\n2015550101,2099-01-01\n", &[]).unwrap();
         assert!(survey.invalid == 0 && survey.warnings[0].starts_with("2 request dates"), "{survey:?}");
