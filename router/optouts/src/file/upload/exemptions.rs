@@ -1,5 +1,7 @@
 //! Uploads that grant exemptions, and may withdraw those that their source no longer has.
 
+use std::sync::atomic::{AtomicU64, Ordering};
+
 use anyhow::anyhow;
 use dnc_core::failure::{Invalid, MAX_ID_BYTES};
 use dnc_core::ids::TenantId;
@@ -10,7 +12,9 @@ use dnc_proto::v1::{
 };
 use jiff::Zoned;
 
-use super::{BATCH, Content, MAX_REJECT_BYTES, Report, UploadedFile, bad_file, blocking, items_of, mappings, settled};
+use super::{
+    BATCH, Content, MAX_REJECT_BYTES, Report, UploadedFile, bad_file, blocking, cause, items_of, mappings, settled,
+};
 use crate::exempt::{Exemptions, Grant};
 use crate::file::RejectTable;
 use crate::file::exemptions::{self, Contents, ReadOptions, Row};
@@ -21,15 +25,36 @@ use crate::suppress::{Error, Outcome};
 const MAX_ROWS: u64 = 250_000;
 const MAX_BYTES: u64 = 128 << 20;
 
-struct TenantExemptions<'a>(&'a Exemptions, TenantId);
+struct TenantExemptions<'a> {
+    exemptions: &'a Exemptions,
+    tenant: TenantId,
+    /// How many exemptions this upload has withdrawn so far.
+    withdrawn: AtomicU64,
+}
+
+/// Adds the withdrawals of an upload to the error that stopped it.
+fn after_withdrawals(error: Error, withdrawn: u64) -> Error {
+    if withdrawn == 0 {
+        return error;
+    }
+    let done = if let Error::Stopped { done, .. } = error { done } else { 0 };
+    Error::Stopped { why: format!("{}; {withdrawn} exemptions were withdrawn", cause(error)), done }
+}
 
 impl ExemptionStore for TenantExemptions<'_> {
     async fn search(&self, request: SearchExemptionsRequest) -> anyhow::Result<SearchExemptionsResponse> {
-        Ok(self.0.search(self.1, &request).await?)
+        self.exemptions.search(self.tenant, &request).await.map_err(|error| anyhow!(cause(error)))
     }
 
     async fn revoke(&self, request: BulkRevokeExemptionsRequest) -> anyhow::Result<usize> {
-        let answer = settled(0, || self.0.revoke_bulk(self.1, request.clone())).await?;
+        let send = || self.exemptions.revoke_bulk(self.tenant, request.clone());
+        let answer = settled(self.withdrawn.load(Ordering::Relaxed), send).await.map_err(|error| {
+            if let Error::Stopped { done, .. } = error {
+                self.withdrawn.store(done, Ordering::Relaxed);
+            }
+            anyhow!(cause(error))
+        })?;
+        self.withdrawn.fetch_add(answer.acknowledged(), Ordering::Relaxed);
         Ok(answer.items.iter().filter(|item| item.outcome != Outcome::Acknowledged).count())
     }
 }
@@ -42,8 +67,19 @@ impl Exemptions {
         header: UploadExemptionsHeader,
         file: UploadedFile<impl Content>,
     ) -> Result<UploadResult, Error> {
+        let store = TenantExemptions { exemptions: self, tenant, withdrawn: AtomicU64::new(0) };
+        let result = self.apply_file(&store, header, file).await;
+        result.map_err(|error| after_withdrawals(error, store.withdrawn.into_inner()))
+    }
+
+    async fn apply_file(
+        &self,
+        store: &TenantExemptions<'_>,
+        header: UploadExemptionsHeader,
+        file: UploadedFile<impl Content>,
+    ) -> Result<UploadResult, Error> {
         let asked = read_options(&header, &file)?;
-        let (usual, store) = (asked.usual.clone(), TenantExemptions(self, tenant));
+        let usual = asked.usual.clone();
         let (contents, rejects, _file) = blocking(move || {
             let (mut file, mut rejects) = (file, RejectTable::new(MAX_REJECT_BYTES));
             Ok((exemptions::read(&file.name, &mut file.content, &asked, &mut rejects)?, rejects, file))
@@ -56,9 +92,9 @@ impl Exemptions {
         let stopped = |why: anyhow::Error| Error::Stopped { why: format!("{why:#}"), done: 0 };
         let (mut left_out, mut objection) = (LeftOut::default(), fault);
         if header.replace {
-            left_out = replace::left_out(&store, &header.source, &rows, &unreadable).await.map_err(stopped)?;
+            left_out = replace::left_out(store, &header.source, &rows, &unreadable).await.map_err(stopped)?;
             if !header.force && objection.is_none() {
-                let doubt = left_out.doubt(&store, &header.source).await.map_err(stopped)?;
+                let doubt = left_out.doubt(store, &header.source).await.map_err(stopped)?;
                 objection =
                     doubt.map(|doubt| format!("{doubt}: nothing was changed; pass --force if this is intended"));
             }
@@ -72,15 +108,16 @@ impl Exemptions {
             return Err(bad_file(anyhow!("{objection}{}", left_out.warning())));
         }
         // First, so that at no time more is exempt than one of the two files says.
-        left_out.end(&store, &header.source, &header.granted_by).await.map_err(stopped)?;
+        left_out.end(store, &header.source, &header.granted_by).await.map_err(stopped)?;
         if header.withdrawals_only {
             return Ok(report.finish());
         }
         for batch in rows.chunks(BATCH) {
-            self.grant_rows(tenant, &header, &usual, batch, &mut report).await?;
+            self.grant_rows(store.tenant, &header, &usual, batch, &mut report).await?;
         }
         if header.replace {
-            let now = replace::left_out(&store, &header.source, &rows, &unreadable).await.map_err(stopped)?;
+            let now = replace::left_out(store, &header.source, &rows, &unreadable).await;
+            let now = now.map_err(|why| Error::Stopped { why: format!("{why:#}"), done: report.result.applied })?;
             if now.count() > 0 {
                 let why =
                     "another import of this source overlapped, and left exemptions that are not in this file".into();
@@ -130,4 +167,18 @@ fn read_options(header: &UploadExemptionsHeader, file: &UploadedFile<impl Conten
     asked.reading = dnc_files::Options { max_bytes: file.reading.max_bytes.min(MAX_BYTES), ..file.reading.clone() };
     asked.max_rows = MAX_ROWS;
     Ok(asked)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failure_after_withdrawals_reports_them_and_the_grants() {
+        let message = after_withdrawals(Error::NotReady, 3).to_string();
+        assert!(message.contains("3 exemptions were withdrawn") && !message.contains("nothing was"), "{message}");
+        let stopped = Error::Stopped { why: "no leader".into(), done: 7 };
+        assert!(matches!(after_withdrawals(stopped, 3), Error::Stopped { done: 7, .. }));
+        assert!(matches!(after_withdrawals(Error::NotReady, 0), Error::NotReady));
+    }
 }

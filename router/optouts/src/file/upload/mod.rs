@@ -70,14 +70,36 @@ fn mappings(list: &str) -> Result<Vec<ColumnMapping>, Invalid> {
     items_of(list).map(|item| item.parse().map_err(|why| Invalid::new("column", format!("{why}")))).collect()
 }
 
+/// Why a step failed, without the claim that nothing was changed, which does not hold for earlier steps.
+fn cause(error: Error) -> String {
+    match error {
+        Error::NotDone { why, .. } | Error::Stopped { why, .. } => why,
+        Error::NotReady => "this router has not loaded the catalog yet".into(),
+        Error::Malformed(faults) => format!("a batch has {} invalid items", faults.len()),
+        Error::Unknown { .. } | Error::Unconfirmed => {
+            "a batch was not confirmed in time and may have been applied".into()
+        }
+        other => other.to_string(),
+    }
+}
+
 /// Sends a batch until each item is acknowledged or refused. `done` counts the items of earlier batches.
 async fn settled<F>(done: u64, send: impl Fn() -> F) -> Result<BulkAnswer, Error>
 where
     F: Future<Output = Result<BulkAnswer, Error>>,
 {
     let (deadline, mut backoff) = (Instant::now() + PATIENCE, RETRIES.backoff());
+    // The most items that an attempt has acknowledged, once an attempt may have written something.
+    let mut written = None;
     loop {
-        let answer = send().await?;
+        let answer = match send().await {
+            Ok(answer) => answer,
+            Err(error) if done == 0 && written.is_none() => return Err(error),
+            Err(error) => return Err(Error::Stopped { why: cause(error), done: done + written.unwrap_or(0) }),
+        };
+        if answer.items.iter().any(|item| matches!(item.outcome, Outcome::Acknowledged | Outcome::Unknown)) {
+            written = written.max(Some(answer.acknowledged()));
+        }
         let open =
             answer.items.iter().filter(|item| matches!(item.outcome, Outcome::NotDone(_) | Outcome::Unknown)).count();
         if open == 0 {
@@ -85,7 +107,7 @@ where
         }
         if Instant::now() >= deadline {
             let why = format!("{open} numbers were not confirmed in time, and the rest of the file was not sent");
-            return Err(Error::Stopped { why, done: done + answer.acknowledged() });
+            return Err(Error::Stopped { why, done: done + written.unwrap_or(0) });
         }
         sleep(backoff.next_delay()).await;
     }
@@ -125,5 +147,43 @@ impl Report {
         result.notes.iter_mut().for_each(|note| *note = with_field_names(note));
         result.rejects = String::from_utf8_lossy(&rejects.take()).into_owned();
         result
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::RefCell;
+    use std::future::ready;
+
+    use dnc_core::ids::RequestId;
+
+    use super::*;
+    use crate::suppress::BulkItem;
+
+    fn not_done() -> Error {
+        Error::NotDone { why: "no leader".into(), request_id: RequestId(1) }
+    }
+
+    #[tokio::test]
+    async fn a_failure_of_the_first_batch_is_passed_on() {
+        let error = settled(0, || ready(Err(not_done()))).await.unwrap_err();
+        assert!(matches!(error, Error::NotDone { .. }), "{error}");
+    }
+
+    #[tokio::test]
+    async fn a_failure_of_a_later_batch_reports_how_much_was_applied() {
+        for failure in [not_done, || Error::NotReady, || Error::Malformed(Vec::new()), || Error::UnknownRegistry] {
+            let message = settled(5_000, || ready(Err(failure()))).await.unwrap_err().to_string();
+            assert!(message.contains("5000 entries were imported") && !message.contains("nothing was"), "{message}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_failed_retry_counts_what_the_earlier_attempt_wrote() {
+        let item = |outcome| BulkItem { outcome, id: None, number: None, removed: 0, kept: 0, exemptions_ended: 0 };
+        let items = vec![item(Outcome::Acknowledged), item(Outcome::Unknown)];
+        let first = RefCell::new(Some(BulkAnswer { request: RequestId(1), items, notes: Default::default() }));
+        let error = settled(0, || ready(first.take().ok_or_else(not_done))).await.unwrap_err();
+        assert!(matches!(error, Error::Stopped { done: 1, .. }), "{error}");
     }
 }
