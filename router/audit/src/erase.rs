@@ -15,7 +15,7 @@ use jiff::civil::Date;
 use tokio::time::Instant;
 
 use crate::archive::name::BlockName;
-use crate::archive::{Archive, Log, Retention};
+use crate::archive::{Archive, Log, Retention, Scope};
 use crate::search::CATCH_UP;
 use crate::{Audit, Error, LONG, filter, words};
 
@@ -69,6 +69,8 @@ impl Audit {
                     }
                 }
             }
+            // Last, so that one lost block does not keep the others from being erased.
+            self.walk(&log, Scope::days(&folder, days.clone(), None)).await?.require_keys().await?;
             Ok(done)
         };
         self.bounded(self.slot(Account::Tenant(tenant))?, LONG, work).await

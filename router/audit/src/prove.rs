@@ -22,7 +22,11 @@ impl Audit {
             _ => return Err(Error::NoRecord),
         };
         let name = BlockName::new(said.shelf.clone(), index, &merkle::leaf(entry.as_bytes()));
-        let generation = archiver.archive.keys.generations(&name).await?.pop().ok_or(Error::NoRecord)?;
+        let generation = match archiver.archive.keys.generations(&name).await?.pop() {
+            Some(generation) => generation,
+            None if archiver.has_expired(&log, &name).await? => return Err(Error::NoRecord),
+            None => return Err(Error::damaged(name.path(), "its key is missing")),
+        };
         let block = archiver.archive.open(&name, generation, None).await?.ok_or(Error::NoRecord)?;
         let path = log.path(merkle::inclusion(index, log.size())).await?;
         let (checkpoint, missing_witnesses) = archiver.cosigned(&log).await;

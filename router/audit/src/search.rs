@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use dnc_clock as clock;
 use dnc_cluster::actor;
 use dnc_core::failure::Invalid;
 use dnc_proof::block::Block;
@@ -15,7 +14,7 @@ use jiff::civil::Date;
 use tokio::time::Instant;
 
 use crate::archive::name::{BlockName, RecordId};
-use crate::archive::{Log, Retention, Scope, Walk};
+use crate::archive::{Log, Scope, Walk};
 use crate::filter::Filter;
 use crate::{Audit, Error, Reader, words};
 
@@ -174,7 +173,6 @@ impl Audit {
 
     /// The blocks of a scope.
     pub(crate) async fn walk(&self, log: &Arc<Log>, scope: Scope) -> Result<Walk, Error> {
-        let retention = Retention::of(&self.cluster.known().catalog, &scope.tenant, clock::today());
-        Walk::new(&self.archiver()?.archive, log, scope, retention).await
+        Walk::new(self.archiver()?, log, scope).await
     }
 }

@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use dnc_proof::checkpoint::Checkpoint;
+use dnc_proof::entry::Entry;
 use dnc_proof::merkle::{self, Hash, Tree};
 use dnc_proof::note::{PublicKey, SigningKey};
 use dnc_proof::tiles::{self, Edge, Tile, WIDTH};
@@ -108,7 +109,7 @@ impl Log {
     }
 
     /// The hash of an entry, if it has so many.
-    async fn leaf(&self, index: u64) -> Result<Option<Hash>, Error> {
+    pub async fn leaf(&self, index: u64) -> Result<Option<Hash>, Error> {
         if index >= self.size() {
             return Ok(None);
         }
@@ -133,6 +134,22 @@ impl Log {
             ));
         }
         Ok(Some(String::from_utf8_lossy(entry).into_owned()))
+    }
+
+    /// The entries from `first`, which must be in the log, to the end of its bundle, with their hashes.
+    pub async fn rest_of_bundle(&self, first: u64) -> Result<Vec<(Hash, Entry)>, Error> {
+        let tile = Tile::holding(0, first, self.size());
+        let (leaves, bundle) = tokio::try_join!(self.tile(tile), read(&self.place, tile, Tile::bundle_path))?;
+        let rest = entries(&bundle, tile)?.into_iter().zip(leaves.iter()).skip((first % WIDTH) as usize);
+        rest.zip(first..)
+            .map(|((entry, leaf), index)| {
+                let damaged = |why| Error::damaged(tile.bundle_path(), format!("entry {index} {why}"));
+                if merkle::leaf(entry) != *leaf {
+                    return Err(damaged("does not match its hash in the log"));
+                }
+                Ok((*leaf, Entry::decode(entry).ok_or_else(|| damaged("cannot be read"))?))
+            })
+            .collect()
     }
 
     /// The roots of some subtrees.

@@ -8,9 +8,11 @@
 //! | `blocks/<tenant>/<day>/` | blocks, which never change ([`name`]) |
 //! | `keys/`, or a place of their own | what opens them ([`keys`]) |
 
+mod inventory;
 pub mod keys;
 pub mod log;
 pub mod name;
+mod omissions;
 pub mod place;
 mod retention;
 mod walk;
@@ -23,9 +25,11 @@ use dnc_proof::block::Block;
 use dnc_remote::SyncOptions;
 use jiff::civil::Date;
 
+pub use self::inventory::Inventory;
 use self::keys::Keys;
 pub use self::log::Log;
 use self::name::{BLOCKS, BlockName, day_folder};
+pub use self::omissions::Omissions;
 use self::place::Place;
 pub use self::retention::Retention;
 pub use self::walk::{Scope, Walk};

@@ -38,7 +38,12 @@ pub fn day_folder(tenant: &str, day: Date) -> String {
 impl BlockName {
     /// Of the block whose entry has this place and this hash.
     pub fn new(shelf: Shelf, index: u64, leaf: &Hash) -> BlockName {
-        BlockName { index, tag: tag(leaf), shelf }
+        BlockName::tagged(shelf, index, tag(leaf))
+    }
+
+    /// The same, from the [`tag`] of the hash.
+    pub fn tagged(shelf: Shelf, index: u64, tag: u64) -> BlockName {
+        BlockName { index, tag, shelf }
     }
 
     /// Of a file in the folder of a day, if it is a block.
@@ -72,7 +77,8 @@ impl fmt::Display for BlockName {
     }
 }
 
-fn tag(leaf: &Hash) -> u64 {
+/// The start of an entry's hash.
+pub fn tag(leaf: &Hash) -> u64 {
     u64::from_be_bytes(leaf.as_chunks().0[0])
 }
 

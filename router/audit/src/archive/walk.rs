@@ -1,6 +1,6 @@
 //! Goes through the blocks of one tenant, day by day and in the order of the log, and reads some ahead.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
@@ -12,8 +12,9 @@ use futures::stream::FuturesOrdered;
 use jiff::civil::Date;
 
 use super::name::BlockName;
-use super::{Archive, Log, Retention};
+use super::{Log, Omissions};
 use crate::Error;
+use crate::archiver::Archiver;
 
 /// Blocks that are being read at a time.
 const AHEAD: usize = 8;
@@ -36,15 +37,20 @@ pub struct Scope {
 /// A block: opened, unless it lacks the number that is looked for.
 pub type Read = (BlockName, Option<Block>);
 
-/// The blocks of a scope.
+/// A block and the result of opening it.
+type Attempt = (BlockName, Result<Option<Block>, Error>);
+
+/// The blocks that the log has in a scope.
 pub struct Walk {
-    archive: Archive,
+    archiver: Arc<Archiver>,
     log: Arc<Log>,
     scope: Scope,
-    retention: Retention,
+    omissions: Omissions,
+    /// The days that have a folder. The others need no listing.
+    stored_days: BTreeSet<Date>,
     days: VecDeque<Date>,
     listed: VecDeque<(BlockName, u32)>,
-    reading: FuturesOrdered<BoxFuture<'static, Result<Read, Error>>>,
+    reading: FuturesOrdered<BoxFuture<'static, Attempt>>,
 }
 
 // === impl Scope ===
@@ -59,21 +65,57 @@ impl Scope {
 // === impl Walk ===
 
 impl Walk {
-    /// Begins. `retention` says which blocks may lack their keys.
-    pub async fn new(archive: &Archive, log: &Arc<Log>, scope: Scope, retention: Retention) -> Result<Walk, Error> {
-        let days = archive.days(&scope.tenant).await?.into_iter().filter(|day| scope.days.contains(day)).collect();
-        let (archive, log) = (archive.clone(), Arc::clone(log));
-        Ok(Walk { archive, log, scope, retention, days, listed: VecDeque::new(), reading: FuturesOrdered::new() })
+    /// Starts at the first block that the log has in the scope.
+    pub async fn new(archiver: &Arc<Archiver>, log: &Arc<Log>, scope: Scope) -> Result<Walk, Error> {
+        let stored_days = archiver.archive.days(&scope.tenant).await?;
+        let inventory = archiver.inventory(log).await?;
+        Ok(Walk {
+            archiver: Arc::clone(archiver),
+            log: Arc::clone(log),
+            days: inventory.days(&scope).into(),
+            omissions: Omissions { gaps: inventory.gaps(&scope), ..Omissions::default() },
+            scope,
+            stored_days,
+            listed: VecDeque::new(),
+            reading: FuturesOrdered::new(),
+        })
     }
 
-    /// The next block.
+    /// The next block. A block or key that is missing is an error, unless the log says that it has expired.
     pub async fn next(&mut self) -> Result<Option<Read>, Error> {
+        loop {
+            self.read_ahead().await?;
+            match self.reading.next().await {
+                None => return Ok(None),
+                Some((name, Ok(block))) => return Ok(Some((name, block))),
+                Some((name, Err(why @ Error::Damaged { .. }))) => self.omit(&name, why).await?,
+                Some((_, Err(why))) => return Err(why),
+            }
+        }
+    }
+
+    /// What the walk could not return. Complete once `next` has returned `None`.
+    #[cfg_attr(not(test), allow(dead_code, reason = "no response has a field for omissions yet"))]
+    pub fn omissions(&self) -> &Omissions {
+        &self.omissions
+    }
+
+    /// Fails if a block of the scope has lost its key. Opens no block.
+    pub async fn require_keys(mut self) -> Result<(), Error> {
+        while let Some(day) = self.days.pop_front() {
+            self.list(day).await?;
+            self.listed.clear();
+        }
+        Ok(())
+    }
+
+    async fn read_ahead(&mut self) -> Result<(), Error> {
         while self.reading.len() < AHEAD {
             if let Some((name, generation)) = self.listed.pop_front() {
-                let (archive, number) = (self.archive.clone(), self.scope.number);
+                let (archiver, number) = (Arc::clone(&self.archiver), self.scope.number);
                 self.reading.push_back(Box::pin(async move {
-                    let block = archive.open(&name, generation, number).await?;
-                    Ok((name, block))
+                    let block = archiver.archive.open(&name, generation, number).await;
+                    (name, block)
                 }));
             } else if let Some(day) = self.days.pop_front() {
                 self.list(day).await?;
@@ -81,24 +123,39 @@ impl Walk {
                 break;
             }
         }
-        self.reading.next().await.transpose()
+        Ok(())
     }
 
-    /// A block without its key, or a key without its block, must not be passed over: what is found would be taken for all there is.
+    /// Queues the blocks that the log has for a day. An expired block is still read until it is deleted.
     async fn list(&mut self, day: Date) -> Result<(), Error> {
-        let Scope { tenant, days, kind, from_index, .. } = &self.scope;
-        let first = if day == *days.start() { *from_index } else { 0 };
-        for (name, generations) in self.archive.blocks(tenant, day).await? {
-            let is_wanted = name.index >= first && kind.is_none_or(|kind| kind == name.shelf.kind);
-            if !is_wanted || !self.log.has(&name).await? {
-                continue;
-            }
-            match generations.last() {
+        let keys = match self.stored_days.contains(&day) {
+            true => self.archiver.archive.keys.of_day(&self.scope.tenant, day).await?,
+            false => BTreeMap::new(),
+        };
+        let (inventory, mut keyless) = (self.archiver.inventory(&self.log).await?, Vec::new());
+        for name in inventory.blocks(&self.scope, day, self.log.size()) {
+            self.omissions.erased_records += inventory.erased(&name);
+            match keys.get(&name).and_then(|generations| generations.last()) {
                 Some(generation) => self.listed.push_back((name, *generation)),
-                None if self.retention.is_over(&name.shelf) => {}
-                None => return Err(Error::damaged(name.path(), "its key is missing")),
+                None if inventory.has_expired(&name) => {
+                    self.omissions.expired.insert((day, name.shelf.kind));
+                }
+                None => keyless.push(name),
             }
         }
+        drop(inventory);
+        for name in keyless {
+            self.omit(&name, Error::damaged(name.path(), "its key is missing")).await?;
+        }
+        Ok(())
+    }
+
+    /// Notes an unreadable block as expired, or fails with `why`.
+    async fn omit(&mut self, name: &BlockName, why: Error) -> Result<(), Error> {
+        if !self.archiver.has_expired(&self.log, name).await? {
+            return Err(why);
+        }
+        self.omissions.expired.insert((name.shelf.day, name.shelf.kind));
         Ok(())
     }
 }

@@ -29,7 +29,8 @@ use self::priority::Priority;
 use self::round::Round;
 use self::witnesses::Witness;
 use crate::archive::log::WITNESSED;
-use crate::archive::{Archive, Log};
+use crate::archive::name::BlockName;
+use crate::archive::{Archive, Inventory, Log};
 use crate::{AuditOptions, Error, telemetry};
 
 /// The shortest pause between two rounds that have left nothing.
@@ -55,6 +56,7 @@ pub struct Archiver {
     /// One round at a time.
     turn: tokio::sync::Mutex<()>,
     problem: Mutex<String>,
+    inventory: tokio::sync::Mutex<Inventory>,
 }
 
 // === impl Archiver ===
@@ -78,12 +80,29 @@ impl Archiver {
             id: rand::random(),
             turn: tokio::sync::Mutex::default(),
             problem: Mutex::default(),
+            inventory: tokio::sync::Mutex::default(),
         })
     }
 
     /// Why the last regular round has failed; empty if it has not.
     pub fn problem(&self) -> String {
         self.problem.lock().clone()
+    }
+
+    /// The inventory, with at least the entries of this log.
+    pub async fn inventory(&self, log: &Log) -> Result<tokio::sync::MutexGuard<'_, Inventory>, Error> {
+        let mut inventory = self.inventory.lock().await;
+        inventory.update(log).await?;
+        Ok(inventory)
+    }
+
+    /// Whether a block has expired, in this log or since. Expiry is logged before anything is deleted.
+    pub async fn has_expired(&self, log: &Log, name: &BlockName) -> Result<bool, Error> {
+        if self.inventory(log).await?.has_expired(name) {
+            return Ok(true);
+        }
+        let newest = self.log().await?;
+        Ok(self.inventory(&newest).await?.has_expired(name))
     }
 
     /// Does its regular work, for ever.

@@ -1,6 +1,7 @@
 //! The audit log over a cluster that answers on demand, with its archive in a real folder.
 
 mod archiving;
+mod completeness;
 mod keeping;
 mod reading;
 mod verifying;

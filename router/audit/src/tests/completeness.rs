@@ -1,0 +1,97 @@
+//! Readers take the list of blocks from the log.
+
+use dnc_clock::today;
+use dnc_core::audit::Policy;
+use dnc_core::catalog::Change;
+use dnc_core::tenant::SettingsPatch;
+use dnc_proof::entry::{Cause, Gap, Statement};
+use futures::TryStreamExt;
+use jiff::civil::Date;
+
+use super::*;
+use crate::archive::Scope;
+
+fn keep_checks(desk: &Desk, keep_checks: u16) {
+    let audit = Some(Policy { keep_checks, ..Policy::default() });
+    desk.fake
+        .change(Change::PatchTenant(SettingsPatch { audit, ..SettingsPatch::new(DEFAULT_TENANT_ID, None) }.into()));
+}
+
+fn erasure(dry_run: bool) -> v1::EraseAuditRequest {
+    v1::EraseAuditRequest { phone_number: ANN.into(), dry_run, ..v1::EraseAuditRequest::default() }
+}
+
+async fn exported_lines(desk: &Desk) -> Result<usize, Error> {
+    let csv = desk.audit.export(READER, of_number(ANN), Format::Csv).await?.try_concat().await?;
+    Ok(String::from_utf8(csv).expect("text").lines().count())
+}
+
+async fn omissions(desk: &Desk, first: Date) -> Omissions {
+    let log = desk.audit.archiver().expect("an archiver").log().await.expect("a log");
+    let mut walk = desk.audit.walk(&log, Scope::days("default", first..=Date::MAX, None)).await.expect("started");
+    while walk.next().await.expect("read").is_some() {}
+    walk.omissions().clone()
+}
+
+/// An archive with one check that is 11 days old and one of today.
+async fn filled() -> Desk {
+    let desk = Desk::open().await;
+    check_at(&desk.audit, DEFAULT_TENANT_ID, now_ms() - 11 * DAY_MS, &[ANN], clear("federal")).await;
+    desk.check(&[BOB, ANN]).await;
+    desk.archive().await;
+    desk
+}
+
+#[tokio::test]
+async fn no_deleted_file_shortens_a_history_an_export_or_an_erasure() {
+    let desk = filled().await;
+    for file in files(&desk.path("archive")) {
+        let bytes = std::fs::read(&file).expect("read");
+        std::fs::remove_file(&file).expect("deleted");
+        assert!(desk.search(of_number(ANN)).await.ok().is_none_or(|found| found.len() == 2), "{file:?}");
+        assert!(exported_lines(&desk).await.ok().is_none_or(|lines| lines == 3), "{file:?}");
+        let counted = desk.audit.erase(DEFAULT_TENANT_ID, erasure(true)).await;
+        assert!(counted.ok().is_none_or(|counted| counted.records == 2), "{file:?}");
+        if !file.exists() {
+            std::fs::write(&file, bytes).expect("restored");
+        }
+    }
+    assert_eq!(desk.history(ANN).await.len(), 2);
+}
+
+#[tokio::test]
+async fn a_block_deleted_with_its_key_fails_readers_even_past_its_retention() {
+    let desk = filled().await;
+    let oldest = desk.history(ANN).await.remove(0);
+    keep_checks(&desk, 10);
+    for folder in ["blocks", "keys"] {
+        std::fs::remove_dir_all(desk.path(&format!("archive/{folder}/default/{}", &oldest.at[..10]))).expect("deleted");
+    }
+    assert!(matches!(desk.search(of_number(ANN)).await, Err(Error::Damaged { .. })));
+    assert!(matches!(exported_lines(&desk).await, Err(Error::Damaged { .. })));
+    assert!(matches!(desk.prove(&oldest.id).await, Err(Error::Damaged { .. })));
+    assert!(matches!(desk.audit.erase(DEFAULT_TENANT_ID, erasure(true)).await, Err(Error::Damaged { .. })));
+}
+
+#[tokio::test]
+async fn a_walk_reports_the_expiries_erasures_and_gaps_of_its_scope() {
+    let desk = filled().await;
+    let (archiver, from) = (desk.audit.archiver().expect("an archiver"), crate::words::moment(now_ms() - 5 * DAY_MS));
+    assert_eq!(omissions(&desk, Date::MIN).await, Omissions::default());
+    let yesterday = today().yesterday().expect("a day");
+    keep_checks(&desk, 10);
+    archiver.expire(today()).await.expect("expired");
+    keep_checks(&desk, 100);
+    desk.audit.erase(DEFAULT_TENANT_ID, erasure(false)).await.expect("erased");
+    let (router, run) = ("router".into(), "run".into());
+    let gap = Gap { cause: Cause::Lost, router, run, from, until: Some(from), after: 0, records: Some(1) };
+    // Enough entries to span several bundles.
+    let filler = (0..600).map(|run: u32| Statement::Resumed { run: run.to_string() });
+    archiver.say(filler.chain([Statement::Gap(gap.clone())]).collect()).await.expect("logged");
+
+    let mut all = omissions(&desk, Date::MIN).await;
+    assert_eq!((all.expired.len(), all.erased_records, all.notes().len()), (1, 1, 3));
+    assert_eq!(omissions(&desk, yesterday).await, Omissions { erased_records: 1, ..Omissions::default() });
+    all.merge(&all.clone());
+    assert_eq!(all.gaps, [gap]);
+}
