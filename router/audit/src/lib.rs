@@ -46,7 +46,6 @@ use dnc_remote::SyncOptions;
 use tokio_util::sync::CancellationToken;
 
 use self::archive::Archive;
-pub use self::archive::Omissions;
 use self::archiver::Archiver;
 pub use self::error::Error;
 pub use self::export::Format;

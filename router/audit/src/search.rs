@@ -137,8 +137,11 @@ impl Audit {
         let (mut walk, deadline) = (self.walk(&log, scope).await?, Instant::now() + LOOK);
         let mut page = v1::SearchAuditResponse { behind, ..v1::SearchAuditResponse::default() };
         while let Some((name, block)) = walk.next().await? {
-            let ends =
-                |page, next: RecordId| v1::SearchAuditResponse { cursor: format!("{}_{next}", name.shelf.day), ..page };
+            let ends = |page, next: RecordId| v1::SearchAuditResponse {
+                cursor: format!("{}_{next}", name.shelf.day),
+                omissions: walk.omissions().notes(),
+                ..page
+            };
             let first = if name.index == from.0 { from.1 } else { 0 };
             for (id, record) in block.iter().flat_map(|block| matching(&name, block, &filter, first)) {
                 if page.records.len() == limit as usize {
@@ -150,7 +153,7 @@ impl Audit {
                 return Ok(ends(page, RecordId(name.index + 1, 0)));
             }
         }
-        Ok(page)
+        Ok(v1::SearchAuditResponse { omissions: walk.omissions().notes(), ..page })
     }
 
     /// The log for somebody who reads a folder of it, with all that this router has recorded by now; and whether it lacks something.

@@ -1,8 +1,10 @@
 //! Records: found, shown, proven, exported.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::sync::{Mutex, PoisonError};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use dnc_client::{Client, Error};
 use dnc_proto::v1::{AuditFilter, AuditRecord, Evidence, ExportAuditRequest, ProveRecordRequest, SearchAuditRequest};
 use serde_json::json;
@@ -56,6 +58,9 @@ pub struct History {
     number: String,
     #[command(flatten)]
     times: Times,
+    /// Fail if records of the range have expired, were erased, fall into a gap or are not archived yet.
+    #[arg(long)]
+    strict: bool,
     #[command(flatten)]
     caller: Caller,
 }
@@ -66,6 +71,9 @@ pub struct Search {
     filter: Filter,
     #[command(flatten)]
     pages: Pages,
+    /// Fail if records of the range have expired, were erased, fall into a gap or are not archived yet.
+    #[arg(long)]
+    strict: bool,
     #[command(flatten)]
     caller: Caller,
 }
@@ -100,20 +108,41 @@ pub struct Export {
     caller: Caller,
 }
 
+/// The reasons that a result may lack records. Each is printed when it is first seen.
+#[derive(Default)]
+struct Omissions(Mutex<BTreeSet<String>>);
+
+impl Omissions {
+    fn add(&self, omission: String) {
+        if self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(omission.clone()) {
+            output::note(omission);
+        }
+    }
+
+    /// All of them. With `strict`, fails if there are any.
+    fn finish(self, strict: bool) -> Result<BTreeSet<String>> {
+        let all = self.0.into_inner().unwrap_or_else(PoisonError::into_inner);
+        ensure!(!strict || all.is_empty(), "the result may be incomplete, and --strict is set");
+        Ok(all)
+    }
+}
+
 /// So many records behind a cursor, or all that are left, and the next cursor. A router ends a page after some seconds.
 async fn find(
     client: &Client,
     filter: &AuditFilter,
     most: usize,
     mut cursor: String,
+    omissions: &Omissions,
 ) -> Result<(Vec<AuditRecord>, String), Error> {
     let mut found = Vec::new();
     loop {
         let limit = u32::try_from(most - found.len()).map_or(PAGE, |left| left.min(PAGE));
         let page = client.search_audit(SearchAuditRequest { filter: Some(filter.clone()), limit, cursor }).await?;
         if page.behind {
-            output::note("some records are not in the archive yet: see `dnc audit status`");
+            omissions.add("some records are not in the archive yet: see `dnc audit status`".into());
         }
+        page.omissions.into_iter().for_each(|omission| omissions.add(omission));
         found.extend(page.records);
         if page.cursor.is_empty() || found.len() >= most {
             return Ok((found, page.cursor));
@@ -123,8 +152,8 @@ async fn find(
 }
 
 /// All records that a filter lets through, in the order of time.
-async fn history(client: &Client, filter: &AuditFilter) -> Result<Vec<AuditRecord>> {
-    let (mut found, more) = find(client, filter, MAX_HISTORY, String::new())
+async fn history(client: &Client, filter: &AuditFilter, omissions: &Omissions) -> Result<Vec<AuditRecord>> {
+    let (mut found, more) = find(client, filter, MAX_HISTORY, String::new(), omissions)
         .await
         .map_err(explain)
         .context("failed to search the audit log")?;
@@ -209,9 +238,11 @@ impl History {
         if self.number.is_empty() {
             bail!("the phone number is empty");
         }
-        let records = history(&client(&self.caller)?, &self.times.of(self.number)).await?;
+        let omissions = Omissions::default();
+        let records = history(&client(&self.caller)?, &self.times.of(self.number), &omissions).await?;
+        let whole = json!({ "records": records, "omissions": omissions.finish(self.strict)? });
         match self.caller.output {
-            Output::Json | Output::Jsonl => output::list(self.caller.output, &json!({ "records": records }), &records),
+            Output::Json | Output::Jsonl => output::list(self.caller.output, &whole, &records),
             Output::Text => table(&records),
         }
     }
@@ -219,9 +250,10 @@ impl History {
 
 impl Search {
     pub async fn run(self) -> Result<()> {
-        let (client, filter) = (client(&self.caller)?, self.filter.into());
-        let ask = async |limit: u32, cursor| find(&client, &filter, limit.max(1) as usize, cursor).await;
-        self.pages.show(self.caller.output, "records", ask, table).await
+        let (client, filter, omissions) = (client(&self.caller)?, self.filter.into(), Omissions::default());
+        let ask = async |limit: u32, cursor| find(&client, &filter, limit.max(1) as usize, cursor, &omissions).await;
+        self.pages.show(self.caller.output, "records", ask, table).await?;
+        omissions.finish(self.strict).map(drop)
     }
 }
 
@@ -232,7 +264,11 @@ impl Prove {
             self.record
         } else {
             let checks = AuditFilter { kind: "checks".into(), ..self.times.of(self.record) };
-            history(&client, &checks).await?.pop().context("no check of this number is recorded in that time range")?.id
+            history(&client, &checks, &Omissions::default())
+                .await?
+                .pop()
+                .context("no check of this number is recorded in that time range")?
+                .id
         };
         let proved = client.prove_record(ProveRecordRequest { id: id.clone(), cluster: self.cluster }).await;
         let proved = proved.map_err(explain).context("failed to prove the record")?;

@@ -30,22 +30,19 @@ impl Omissions {
         }
     }
 
-    /// One sentence for each kind of omission.
+    /// One note for each kind of omission.
     pub fn notes(&self) -> Vec<String> {
         let mut notes = Vec::new();
         if let (Some((first, _)), Some((last, _))) = (self.expired.first(), self.expired.last()) {
             let days = if first == last { format!("of {first}") } else { format!("from {first} to {last}") };
-            notes.push(format!("Some records {days} were deleted at the end of their retention period."));
+            notes.push(format!("some records {days} were deleted at the end of their retention period"));
         }
-        match self.erased_records {
-            0 => {}
-            1 => notes.push("1 record of this period was erased on request.".into()),
-            records => notes.push(format!("{records} records of this period were erased on request.")),
+        // Without counts, so that the pages of one search give the same notes.
+        if self.erased_records > 0 {
+            notes.push("some records in the range were erased on request, and the log does not say whose".into());
         }
-        match self.gaps.len() {
-            0 => {}
-            1 => notes.push("The log has 1 gap in this period, so records may be missing.".into()),
-            gaps => notes.push(format!("The log has {gaps} gaps in this period, so records may be missing.")),
+        if !self.gaps.is_empty() {
+            notes.push("the log has a gap in the range, so records may be missing".into());
         }
         notes
     }

@@ -95,7 +95,6 @@ impl Walk {
     }
 
     /// What the walk could not return. Complete once `next` has returned `None`.
-    #[cfg_attr(not(test), allow(dead_code, reason = "no response has a field for omissions yet"))]
     pub fn omissions(&self) -> &Omissions {
         &self.omissions
     }

@@ -16,6 +16,8 @@ use crate::words::moment;
 
 /// How long a check can count: 16 CFR 310.4(b)(3)(iv).
 pub const WINDOW_DAYS: u16 = 31;
+/// The violation of a call that has no check.
+pub const UNCHECKED: &str = "unchecked";
 /// A check so shortly after a call was before it: dialers count whole seconds, on clocks of their own.
 const TOLERANCE_MS: u64 = 2_000;
 /// Two reports of a call differ by less than this if only one of them has milliseconds.
@@ -117,7 +119,7 @@ impl Number {
     /// What is wrong with a call, if anything is.
     pub fn violation(&self, call: &Call) -> Option<&'static str> {
         match call.check().map(|check| check.said) {
-            None => Some("unchecked"),
+            None => Some(UNCHECKED),
             Some(Said::Listed) => Some("listed"),
             Some(Said::Unknown) => Some("unknown"),
             Some(Said::Clear { .. }) if self.has_opted_out(call) => Some("opted_out"),

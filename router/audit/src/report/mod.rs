@@ -9,18 +9,17 @@ mod tally;
 
 use std::time::Duration;
 
-use dnc_clock::today;
 use dnc_cluster::shares::Account;
 use dnc_core::failure::Invalid;
 use dnc_core::ids::TenantId;
-use dnc_proof::entry::{CLUSTER, Kind, Shelf};
+use dnc_proof::entry::{CLUSTER, Kind};
 use dnc_proto::v1;
 use jiff::Span;
 use jiff::civil::Date;
 use tokio::time::Instant;
 
 use self::tally::Tally;
-use crate::archive::{Retention, Scope};
+use crate::archive::{Omissions, Scope};
 use crate::search::CATCH_UP;
 use crate::{Audit, Error, LONG, filter, words};
 
@@ -69,7 +68,7 @@ impl Audit {
         let (first, last) =
             (filter::date("start_date", &period.start_date)?, filter::date("end_date", &period.end_date)?);
         let (log, behind) = self.read(&folder, "report", Instant::now() + CATCH_UP.min(limit / 2)).await?;
-        let (retention, mut unjudged) = (Retention::of(&self.cluster.known().catalog, &folder, today()), 0);
+        let mut omissions = Omissions::default();
         let mut tally = Tally::new(first..=last, &counted.list_ages, &self.cluster.known().catalog);
         for (folder, kind) in
             [(&*folder, Kind::Calls), (&folder, Kind::Changes), (&folder, Kind::Checks), (CLUSTER, Kind::Changes)]
@@ -87,31 +86,25 @@ impl Audit {
             };
             let mut walk = self.walk(&log, Scope::days(folder, days, Some(kind))).await?;
             while let Some((name, Some(block))) = walk.next().await? {
-                // Without its check, every call would be a violation.
-                let oldest = name.shelf.day.saturating_sub(Span::new().days(calls::WINDOW_DAYS));
-                if kind == Kind::Calls
-                    && !retention.is_held()
-                    && retention.is_over(&Shelf { day: oldest, kind: Kind::Checks, ..name.shelf.clone() })
-                {
-                    unjudged += block.records().len();
-                    continue;
-                }
                 tally = tokio::task::spawn_blocking(move || tally.take(&name, &block).map(|()| tally)).await??;
             }
+            // The report lists the gaps of its period itself.
+            omissions.merge(&Omissions { gaps: Vec::new(), ..walk.omissions().clone() });
         }
-        let mut report = tokio::task::spawn_blocking(|| tally.finish()).await?;
+        let expired = omissions.expired.iter().filter(|(_, kind)| *kind == Kind::Checks).map(|(day, _)| *day).collect();
+        let (mut report, unjudged) = tokio::task::spawn_blocking(move || tally.finish(&expired)).await?;
         report.checkpoint = log.checkpoint().to_string();
         let notes = [
             behind.then(|| "the most recent records are not archived yet and are not included".to_owned()),
             (unjudged > 0).then(|| {
                 format!(
-                    "{unjudged} reported calls are excluded because checks from the 31 days before them \
-                    are past the retention period"
+                    "{unjudged} reported calls cannot be determined and are excluded, because checks from the 31 days \
+                    before them are past the retention period"
                 )
             }),
         ];
-        report.note = notes.into_iter().flatten().collect::<Vec<_>>().join("; ");
-        report.safe_harbor = safe_harbor::of(&report, counted);
+        report.note = notes.into_iter().flatten().chain(omissions.notes()).collect::<Vec<_>>().join("; ");
+        report.safe_harbor = safe_harbor::of(&report, counted, unjudged);
         Ok(report)
     }
 }

@@ -3,8 +3,8 @@
 use dnc_core::registry::MAX_LIST_AGE_DAYS;
 use dnc_proto::v1;
 
-/// Each requirement, and how the records of a period stand to it.
-pub fn of(report: &v1::AuditReport, counted: &v1::ComplianceReport) -> Vec<v1::Safeguard> {
+/// Each requirement, and how the records of a period stand to it. `unjudged` counts the calls whose checks may have expired.
+pub fn of(report: &v1::AuditReport, counted: &v1::ComplianceReport, unjudged: u64) -> Vec<v1::Safeguard> {
     let is_federal =
         |registry: &str| counted.list_ages.iter().any(|list| list.registry == registry && list.r#type == "federal");
     let oldest = report.list_ages.iter().filter(|used| is_federal(&used.registry)).map(|used| used.age_days).max();
@@ -22,15 +22,19 @@ pub fn of(report: &v1::AuditReport, counted: &v1::ComplianceReport) -> Vec<v1::S
         ),
         safeguard(
             "Each reported call was scrubbed and CLEAR (iv)",
-            (calls > 0).then(|| {
+            (report.violations > 0 || (calls > 0 && unjudged == 0)).then(|| {
                 let said = format!("Reported calls without a valid CLEAR check: {} of {calls}.", report.violations);
                 (report.violations == 0, said)
             }),
-            no_calls,
+            if unjudged > 0 {
+                "Cannot be determined: the checks of some calls are past the retention period."
+            } else {
+                no_calls
+            },
         ),
         safeguard(
             "Internal DNC list maintained and honored (iii)",
-            (calls > 0).then(|| {
+            (calls + unjudged > 0).then(|| {
                 let said = format!(
                     "Opt-outs added: {}. Reported calls after an opt-out: {}. Opt-outs from before the audit \
                      log was opened, or past its retention period, are not considered.",

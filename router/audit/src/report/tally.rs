@@ -14,7 +14,7 @@ use foldhash::HashMap;
 use jiff::Span;
 use jiff::civil::Date;
 
-use super::calls::{Call, Candidates, Check, Number, Said};
+use super::calls::{Call, Candidates, Check, Number, Said, UNCHECKED, WINDOW_DAYS};
 use crate::archive::name::{BlockName, RecordId};
 use crate::search::Facts;
 use crate::{Error, words};
@@ -191,15 +191,21 @@ impl Tally {
         }
     }
 
-    /// All that was taken.
-    pub fn finish(self) -> v1::AuditReport {
+    /// The report, and the count of calls that it excludes because their check may have been on one of the `expired` days.
+    pub fn finish(self, expired: &BTreeSet<Date>) -> (v1::AuditReport, u64) {
         let Tally { mut report, mut opt_outs, numbers, lists, gaps, .. } = self;
-        let mut first = BinaryHeap::new();
+        let (mut first, mut unjudged) = (BinaryHeap::new(), 0);
         for (digits, number) in &numbers {
             for (at, call) in number.calls.iter().enumerate() {
-                report.calls += 1;
                 opt_outs.calls_after += u64::from(number.has_opted_out(call));
-                let Some(kind) = number.violation(call) else { continue };
+                let (violation, day) = (number.violation(call), words::day(call.at_ms));
+                let window = || day.saturating_sub(Span::new().days(WINDOW_DAYS))..=day;
+                if violation == Some(UNCHECKED) && expired.range(window()).next().is_some() {
+                    unjudged += 1;
+                    continue;
+                }
+                report.calls += 1;
+                let Some(kind) = violation else { continue };
                 report.violations += 1;
                 *report.violations_by_kind.entry(kind.into()).or_default() += 1;
                 first.push((call.at_ms, *digits, at, kind));
@@ -217,7 +223,7 @@ impl Tally {
             age_days: (day - date).get_days().into(),
         };
         report.syncs.sort_by(|one, other| one.started_at.cmp(&other.started_at));
-        v1::AuditReport {
+        let report = v1::AuditReport {
             complete: true,
             checks: report.clear + report.listed + report.unknown,
             first_violations: first.into_sorted_vec().into_iter().map(named).collect(),
@@ -225,7 +231,8 @@ impl Tally {
             opt_outs: Some(opt_outs),
             gaps: gaps.iter().map(words::gap).collect(),
             ..report
-        }
+        };
+        (report, unjudged)
     }
 }
 

@@ -9,7 +9,7 @@ use futures::TryStreamExt;
 use jiff::civil::Date;
 
 use super::*;
-use crate::archive::Scope;
+use crate::archive::{Omissions, Scope};
 
 fn keep_checks(desk: &Desk, keep_checks: u16) {
     let audit = Some(Policy { keep_checks, ..Policy::default() });
@@ -92,6 +92,8 @@ async fn a_walk_reports_the_expiries_erasures_and_gaps_of_its_scope() {
     let mut all = omissions(&desk, Date::MIN).await;
     assert_eq!((all.expired.len(), all.erased_records, all.notes().len()), (1, 1, 3));
     assert_eq!(omissions(&desk, yesterday).await, Omissions { erased_records: 1, ..Omissions::default() });
+    let asked = v1::SearchAuditRequest { filter: Some(of_number(BOB)), ..v1::SearchAuditRequest::default() };
+    assert_eq!(desk.audit.search(READER, asked).await.expect("found").omissions, all.notes());
     all.merge(&all.clone());
     assert_eq!(all.gaps, [gap]);
 }

@@ -2,7 +2,9 @@
 
 use dnc_clock::{time, today};
 use dnc_cluster::testing::listed;
-use dnc_core::audit::Actor;
+use dnc_core::audit::{Actor, Policy};
+use dnc_core::catalog::Change;
+use dnc_core::tenant::SettingsPatch;
 use dnc_proof::facts::Outcome;
 
 use super::*;
@@ -68,4 +70,22 @@ async fn a_list_without_an_age_limit_makes_no_call_stale() {
     check_at(&desk.audit, DEFAULT_TENANT_ID, called_ms(), &[ANN], judgement).await;
     let report = report_of_calls(&desk, &[ANN]).await;
     assert_eq!((report.calls, violations(&report)), (1, vec![]));
+}
+
+#[tokio::test]
+async fn a_call_whose_check_has_expired_is_neither_a_violation_nor_met_even_under_a_later_hold() {
+    let desk = Desk::open().await;
+    let set = |audit: Policy| {
+        let patch = SettingsPatch { audit: Some(audit), ..SettingsPatch::new(DEFAULT_TENANT_ID, None) };
+        desk.fake.change(Change::PatchTenant(patch.into()));
+    };
+    check_at(&desk.audit, DEFAULT_TENANT_ID, called_ms() - 20 * DAY_MS, &[ANN], clear("federal")).await;
+    clear_until(&desk, BOB, None).await;
+    desk.archive().await;
+    set(Policy { keep_checks: 10, ..Policy::default() });
+    desk.audit.archiver().expect("an archiver").expire(today()).await.expect("expired");
+    set(Policy { hold: Some("demand letter".into()), ..Policy::default() });
+    let report = report_of_calls(&desk, &[ANN, BOB]).await;
+    assert_eq!((report.calls, report.violations, &*report.safe_harbor[1].state), (1, 0, "no_evidence"));
+    assert!(report.note.starts_with("1 reported calls cannot be determined"), "{}", report.note);
 }

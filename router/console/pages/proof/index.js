@@ -44,10 +44,11 @@ export default function proof(page) {
   log.run();
   if (first.phone_number) history.run(first);
 
-  const records = (/** @type {NonNullable<typeof history.value>} */ { records, behind, cursor, query }) => [
+  const records = (/** @type {NonNullable<typeof history.value>} */ { records, behind, omissions, cursor, query }) => [
     behind
       ? note('warn', 'Some recent records are not archived yet, so they are not shown. Search again in a moment.')
       : '',
+    omissions?.length ? note('warn', `This result may be incomplete: ${omissions.join('; ')}.`) : '',
     table(
       cursor ? 'Records on this page' : 'Records',
       records.sort((a, b) => Date.parse(a.at) - Date.parse(b.at)),
