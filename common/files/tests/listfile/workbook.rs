@@ -112,7 +112,7 @@ fn a_sheet_that_may_hold_numbers_is_not_passed_over() {
     let other = format!("<row r=\"1\">{}<c r=\"B1\"><v>2015550101</v></c></row>", text("A1", "Bo"))
         .replace("2015550101", "201555010");
     let error = reading("book.xlsx", workbook(&[("One", &list), ("Two", &other)])).unwrap_err();
-    assert!(matches!(&error, ListFileError::UnknownFormat { file } if file == "book.xlsx/Two"), "{error}");
+    assert!(matches!(&error, ListFileError::SheetOfNotes { file } if file == "book.xlsx/Two"), "{error}");
     let short =
         format!("<row r=\"1\">{}</row><row r=\"2\"><c r=\"A2\"><v>201555010</v></c></row>", text("A1", "Phone"));
     assert_eq!(bad_lines(reading("book.xlsx", workbook(&[("One", &short)]))), [(2, LineError::TooFewDigits)]);

@@ -217,7 +217,7 @@ async fn one_tenants_removal_leaves_the_others_entries() {
 
 #[tokio::test]
 async fn a_legal_hold_rejects_erasure_before_anything_is_written() {
-    let fake = Fake::founded();
+    let fake = Fake::upgraded();
     let policy = dnc_core::audit::Policy { hold: Some("demand letter".into()), ..Default::default() };
     fake.change(dnc_core::catalog::Change::SetAuditPolicy { tenant: TENANT, edition: 1, policy });
     for dry_run in [true, false] {
