@@ -86,6 +86,7 @@ declare namespace Api {
   interface AuditRecords {
     behind: boolean;
     cursor: string | null;
+    omissions?: Array<string>;
     records: Array<AuditRecord>;
   }
   interface Keys {
