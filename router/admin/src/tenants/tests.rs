@@ -170,7 +170,9 @@ async fn what_cannot_be_held_or_required_is_refused() {
 
 #[tokio::test]
 async fn a_legal_hold_rejects_shorter_retention_and_turning_recording_off() {
-    let tenants = Tenants::new(Fake::upgraded().into());
+    let fake = Fake::upgraded();
+    fake.change(dnc_core::catalog::Change::OpenAudit { key: "key".into() });
+    let tenants = Tenants::new(fake.into());
     let set = async |audit| {
         let asked = v1::TenantSettingsPatch { audit: Some(audit), ..Default::default() };
         tenants.patch(&admin(), dnc_core::tenant::DEFAULT_TENANT_ID, &asked).await
