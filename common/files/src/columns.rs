@@ -163,13 +163,22 @@ pub(super) fn is_other_channel(name: &str) -> bool {
 
 /// The value of a cell that says only yes or no.
 pub(super) fn yes_or_no(text: &str) -> Option<bool> {
-    bars(text, false).filter(|yes| bars(text, true) == Some(!yes))
+    let is_approval = is_among("approved confirmed granted accepted remove delete", &normal(text));
+    is_approval.then_some(true).or_else(|| bars(text, false).filter(|yes| bars(text, true) == Some(!yes)))
+}
+
+/// The answer that approves a removal in a column of this name: yes for `Remove`, no for `Keep`.
+pub(super) fn approving_answer(name: &str) -> Option<bool> {
+    let has = |list: &str| words(name).iter().any(|word| is_among(list, word));
+    let keeps = has("keep retain stay hold denied rejected");
+    let removes = has("remove delete approved approval approve consent consented confirmed permission status decision");
+    (keeps != removes).then_some(removes != has("not dont don never"))
 }
 
 /// Whether a status says that a request was not granted, or not yet.
 pub(super) fn denies(text: &str) -> bool {
     is_among(
-        "no false denied rejected declined refused notapproved pending onhold keep canceled cancelled",
+        "no false denied rejected declined refused notapproved pending onhold inreview underreview donotremove keep canceled cancelled",
         &normal(text),
     )
 }

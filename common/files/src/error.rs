@@ -127,7 +127,7 @@ pub enum LineError {
     MarkedDoNotCall,
     /// A row of a removal file with a decision other than yes.
     #[error(
-        "a yes/no or status column does not approve this removal: delete the row, or pass --csv-column to remove the numbers of all rows"
+        "a yes/no or status column does not clearly approve this removal: delete the row, or pass --csv-column to remove the numbers of all rows"
     )]
     NotApproved,
 }

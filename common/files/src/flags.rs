@@ -1,7 +1,8 @@
 //! The columns that decide whether a row's numbers belong on a list.
 
-use super::columns::{bars, denies, owner_words, status_bars, yes_or_no};
+use super::columns::{approving_answer, bars, denies, is_other_channel, owner_words, status_bars, yes_or_no};
 use super::decode::text_of;
+use super::sample::Content;
 use super::split::{Splitter, is_blank};
 
 /// The flag and status columns of a table.
@@ -11,8 +12,8 @@ pub(super) struct Flags {
     /// Columns such as an opt-out date or a litigator mark. They select no rows, but can contradict a flag.
     pub warnings: Vec<usize>,
     pub statuses: Vec<Status>,
-    /// In a removal file: the columns of yes and no, in which a row needs a yes.
-    pub approvals: Vec<usize>,
+    /// In a removal file: the columns of yes and no, each with the answer that a row needs. If that is unknown, no row has it.
+    pub approvals: Vec<(usize, Option<bool>)>,
     /// In a removal file: the other columns, in which a row must not say that its removal is denied or pending.
     pub decisions: Vec<usize>,
 }
@@ -40,6 +41,21 @@ pub(super) struct Status {
 impl Flags {
     pub fn add_status(&mut self, column: usize) {
         self.statuses.push(Status { column, ..Status::default() });
+    }
+
+    /// Adds a column of a removal file that may say which rows to remove.
+    pub fn add_decision(&mut self, column: usize, name: &str, content: &Content<'_>) {
+        if is_other_channel(name) {
+            return;
+        }
+        let named = approving_answer(name);
+        let is_spelled_out = |cell: &str| cell.len() > 1 && yes_or_no(cell) == Some(true);
+        if !content.all(|cell| yes_or_no(cell).is_some()) && !content.any(is_spelled_out) {
+            return self.decisions.push(column);
+        }
+        // Whatever its name means, a column with one answer in all rows selects none of them.
+        let constant = || [true, false].into_iter().find(|answer| content.all(|cell| yes_or_no(cell) == Some(*answer)));
+        self.approvals.push((column, named.or_else(constant)));
     }
 
     /// Pairs flags such as `Home DNC` with phone columns such as `Home Phone`.
@@ -97,7 +113,7 @@ impl Flags {
     /// Whether no column of a removal file withholds approval from this row.
     pub fn approves(&self, cells: &Splitter) -> bool {
         let cell = |at: &usize| text_of(cells.field(*at).unwrap_or_default());
-        self.approvals.iter().all(|at| yes_or_no(&cell(at)) == Some(true))
+        self.approvals.iter().all(|(at, needed)| needed.is_some() && yes_or_no(&cell(at)) == *needed)
             && !self.decisions.iter().any(|at| denies(&cell(at)))
     }
 

@@ -1,8 +1,8 @@
 //! Decides what each column of a table means, from its name and its content.
 
 use super::columns::{
-    Role, area_owner_words, bars, is_deletion, is_never_called, is_other_channel, is_statistic, is_text_message,
-    mentions_dnc, owner_words, status_bars, yes_or_no,
+    Role, area_owner_words, bars, is_deletion, is_never_called, is_statistic, is_text_message, mentions_dnc,
+    owner_words, status_bars,
 };
 use super::flags::Flag;
 use super::header::Header;
@@ -54,9 +54,7 @@ impl Header {
                 self.watched.push(column);
                 self.unnoted.extend((content.mentions == 0).then_some(column));
                 if options.purpose == Purpose::OptOutRemoval && matches!(role, Role::Status | Role::Other) {
-                    let is_approval = content.all(|cell| yes_or_no(cell).is_some());
-                    let columns = if is_approval { &mut self.flags.approvals } else { &mut self.flags.decisions };
-                    columns.extend((!is_other_channel(&self.names[column])).then_some(column));
+                    self.flags.add_decision(column, &self.names[column], content);
                 }
             }
             if (content.phones > 0 && (selected.is_some() || role == Role::Unrelated))
@@ -84,7 +82,8 @@ impl Header {
             let columns: Vec<usize> = self.flags.warnings.iter().copied().chain(statuses).collect();
             self.note("other columns that may mark people not to call, and were not applied", &columns);
         }
-        self.note("a row is removed only with yes in", &self.flags.approvals.clone());
+        let approvals: Vec<usize> = self.flags.approvals.iter().map(|(column, _)| *column).collect();
+        self.note("columns that decide whether a row is removed", &approvals);
         self.keep_flags_for(options.purpose);
     }
 

@@ -65,10 +65,19 @@ fn a_removal_keeps_rows_that_another_column_does_not_approve() {
         ("Consent", "1", "0"),
         ("Status", "approved", "denied"),
         ("Legal review", "done", "Pending"),
+        ("Remove", "yes", "ask legal"),
+        ("Status", "approved", "waiting for legal"),
+        ("Status", "approved", ""),
+        ("Decision", "remove", "do not remove"),
+        ("Keep on list", "no", "yes"),
+        ("Do not remove", "no", "yes"),
     ] {
         assert_eq!(bad_lines(read(name, yes, no)), [(3, LineError::NotApproved)], "{name}");
     }
-    for (name, first, second) in [("Email Opt Out", "yes", "no"), ("City", "Newark", ""), ("Status", "new", "sold")] {
+    assert_eq!(bad_lines(read("VIP", "yes", "no")), [(2, LineError::NotApproved), (3, LineError::NotApproved)]);
+    for (name, first, second) in
+        [("VIP", "no", "no"), ("Email Opt Out", "yes", "no"), ("City", "Newark", ""), ("Status", "new", "sold")]
+    {
         assert_eq!(read(name, first, second).unwrap().1, [A, B], "{name}");
     }
 }
