@@ -84,6 +84,15 @@ test('selected columns are sent as 1-based positions, and do not carry over to t
   assert.equal((await scrub(tab)).has('csv_column'), false);
 });
 
+test('selecting a column of one sheet keeps the phone columns of the others', async (tab) => {
+  const sheet = (name, at) => ({ name, columns: ['a', 'b', 'c'], phone_columns: [at], sample: [], rows: 1 });
+  const json = { tables: [sheet('Jan', 1), sheet('Feb', 2)], notes: [] };
+  await tab.route('**/dnc/scrub?*', (route) => route.fulfill({ json }), { times: 1 });
+  await drop(tab, 'leads.csv', LEADS);
+  await box(tab, '1. a').first().check();
+  assert.equal((await scrub(tab)).get('csv_column'), '1,2,3');
+});
+
 test(
   "an unreadable file shows the server's message, and its column can be named",
   async (tab) => {

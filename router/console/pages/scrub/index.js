@@ -114,7 +114,10 @@ export default function scrub(page) {
     const selected = chosen ?? detected;
     const labels = columns.map((column, at) => `${at + 1}. ${column}`);
     const toggle = (/** @type {number} */ at) => {
-      chosen = selected.includes(at) ? selected.filter((it) => it !== at) : [...selected, at].sort((a, b) => a - b);
+      // One choice applies to all sheets, so it starts with the columns of all.
+      const all = new Set(chosen ?? preview.value?.tables.flatMap((it) => it.phone_columns));
+      all[selected.includes(at) ? 'delete' : 'add'](at);
+      chosen = [...all].sort((a, b) => a - b);
       discardResults();
     };
     const boxes = labels.map(
