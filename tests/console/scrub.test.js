@@ -93,6 +93,15 @@ test('selecting a column of one sheet keeps the phone columns of the others', as
   assert.equal((await scrub(tab)).get('csv_column'), '1,2,3');
 });
 
+test('a default country needs a new preview, and applies to the scrub', async (tab) => {
+  await choose(tab, 'name,phone\nAl,2015550150\n');
+  await fill(tab, { 'Default country code': '+44' });
+  await press(tab, 'Preview');
+  await tab.getByRole('table', { name: 'First rows of leads.csv' }).waitFor();
+  assert.equal((await scrub(tab)).get('default_country'), '44');
+  assert.equal(await figure(tab, 'Clean rows'), '0');
+});
+
 test(
   "an unreadable file shows the server's message, and its column can be named",
   async (tab) => {

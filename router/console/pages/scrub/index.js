@@ -24,6 +24,8 @@ export default function scrub(page) {
   let typed;
   /** The indexes of the phone columns. Undefined until the user changes the preview's. @type {number[] | undefined} */
   let chosen;
+  /** The country code of numbers that have none, as typed. */
+  let country = '';
   /** The fraction of the current upload that has been sent. */
   let sent = 0;
   let canceled = false;
@@ -34,7 +36,12 @@ export default function scrub(page) {
     return {
       body: files[0],
       headers: { 'content-type': 'application/octet-stream' },
-      query: { file_name: files[0].name, csv_column: chosen?.map((at) => at + 1).join() ?? typed, ...query },
+      query: {
+        file_name: files[0].name,
+        csv_column: chosen?.map((at) => at + 1).join() ?? typed,
+        default_country: country.replace(/^\+/, '') || undefined,
+        ...query,
+      },
       signal,
       seconds: 3600,
       readOnly: true,
@@ -153,10 +160,13 @@ export default function scrub(page) {
     );
 
   const retype = (/** @type {Event} */ event) => discardPreview(/** @type {HTMLInputElement} */ (event.target).value);
-  const naming = [
-    html`<label>Phone columns<input placeholder="names or positions: Cell,3" @input=${retype} /></label>`,
-    submit('Preview'),
-  ];
+  const naming = html`<label>Phone columns<input placeholder="names or positions: Cell,3" @input=${retype} /></label>`;
+  /** @param {Event} event */
+  function changeCountry(event) {
+    country = /** @type {HTMLInputElement} */ (event.target).value.trim();
+    discardPreview(typed);
+  }
+  const countryField = html`<label>Default country code<input placeholder="1" @input=${changeCountry} /></label>`;
   const settings = [
     field('Brand', 'brand', { hint: 'any' }),
     field('Campaign', 'campaign', { hint: 'any' }),
@@ -169,7 +179,9 @@ export default function scrub(page) {
       form(
         previewAgain,
         dropZone('Drop or choose a lead file: CSV or an Excel workbook.', files, take),
+        countryField,
         typed === undefined ? '' : naming,
+        files.length && (typed !== undefined || !(preview.value || preview.busy)) ? submit('Preview') : '',
       ),
       html`<div role="status">${preview.busy ? progress('Reading the file') : shown(preview, remarks)}</div>`,
     ),
