@@ -4,14 +4,16 @@
     deploy/verify_proof.py PROOF PUBLIC_KEY
 
 PROOF is the proof file. PUBLIC_KEY is the text of the public key from `dnc audit status`, not a file name.
-If the proof is valid, prints the record and exits with 0. Otherwise, exits with 1.
+If the proof is valid, prints each record and exits with 0. Otherwise, exits with 1.
 """
 
 import json
 import sys
 from base64 import b64decode
+from functools import cache
 from hashlib import sha256, sha512
 from pathlib import Path
+from typing import Any
 
 # Ed25519, RFC 8032: the field, the order of the base point, and the curve's constant.
 P = 2**255 - 19
@@ -50,6 +52,7 @@ def point(encoded: int) -> Point:
     return (x if x % 2 == sign else P - x), y
 
 
+@cache
 def is_signed(key: bytes, message: bytes, signature: bytes) -> bool:
     a, r, s = (int.from_bytes(part, "little") for part in (key, signature[:32], signature[32:]))
     h = int.from_bytes(sha512(signature[:32] + key + message).digest(), "little") % ORDER
@@ -67,8 +70,7 @@ def root(leaf: bytes, index: int, size: int, path: list[str]) -> bytes:
     return sha256(b"\1" + other + root(leaf, index - left, size - left, path[:-1])).digest()
 
 
-def main(file: str, public_key: str) -> None:
-    proof = json.loads(Path(file).read_text(encoding="utf-8-sig"))
+def verify(proof: dict[str, Any], public_key: str) -> dict[str, Any]:
     require(proof["format"] == "dnc-proof/1", "its format is not dnc-proof/1")
     name, _, key = public_key.strip().split("+", 2)
     body, lines = proof["checkpoint"].split("\n\n", 1)
@@ -88,7 +90,14 @@ def main(file: str, public_key: str) -> None:
     require(in_block and len(salt) == 16, "the record is not in its block")
 
     record = {field: proof[field] for field in ("number", "at_ms", "id")}
-    print(json.dumps({"tenant": entry["tenant"], **record, **json.loads(proof["context"]), **json.loads(proof["outcome"])}))
+    return {"tenant": entry["tenant"], **record, **json.loads(proof["context"]), **json.loads(proof["outcome"])}
+
+
+def main(file: str, public_key: str) -> None:
+    content = json.loads(Path(file).read_text(encoding="utf-8-sig"))
+    proofs = content["proofs"] if content["format"] == "dnc-proofs/1" else [content]
+    require(len(proofs) > 0, "it has no records")
+    print("\n".join([json.dumps(verify(proof, public_key)) for proof in proofs]))
 
 
 if __name__ == "__main__":

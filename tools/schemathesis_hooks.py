@@ -133,12 +133,13 @@ def filter_case(ctx, case):
 @schemathesis.hook
 def filter_failure(ctx, failure, case, response):
     """Nobody answers a look-up where the registries of this test look up: a 503 is the right answer. So is a 422 for a key that was
-    sent with another request, a 400 for a source of a registry that happens to be one of opt-outs, and a 400 for a removal
-    whose brand happens to be a placeholder."""
+    sent with another request, a 400 for a source of a registry that happens to be one of opt-outs, a 400 for a removal
+    whose brand happens to be a placeholder, and a 400 for a list that is sent as a call log."""
     is_lookup = response.status_code == 503 and case.operation.path.endswith("/lookup")
     is_live = response.status_code == 400 and b"a registry of type internal" in response.content
     is_placeholder = response.status_code == 400 and b"its name is a placeholder" in response.content
-    return not (is_lookup or is_live or is_placeholder or response.status_code == 422 and b"key-taken" in response.content)
+    is_no_call_log = response.status_code == 400 and b"cannot tell which column has" in response.content
+    return not (is_lookup or is_live or is_placeholder or is_no_call_log or response.status_code == 422 and b"key-taken" in response.content)
 
 
 # === requests that are changed, because they would rightly be refused ===
@@ -252,6 +253,8 @@ def body(path, fields):
         return {**fields, "items": [exemption(fields) for fields in fields["items"]]}
     if path.endswith("/dnc/calls"):
         return {**fields, "calls": [{**call, "called_at": datetime.now(timezone.utc).isoformat()} for call in fields["calls"]]}
+    if path.endswith("/clock/confirm"):
+        return {"date": str(date.today())}
     if path.endswith("/webhooks"):
         # Nobody listens there.
         return {"name": "api-test", "url": "http://127.0.0.1:9/events"}
@@ -283,6 +286,8 @@ def query(path, fields):
     if path.endswith("/{phone}"):
         # What names entries names no scope.
         fields = entry(without(fields, "scope") if fields.get("entry_ids") else fields)
+    if path.endswith(("/audit/evidence", "/calls/upload")):
+        fields = without(fields, "time_zone", "column", "set")
     if path.endswith("/cluster/backups"):
         fields = {**fields, "place": PLACE}
     if path.endswith("/cluster/why"):

@@ -87,6 +87,7 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Events(asked) => commands::events::run(asked).await,
         Command::Webhook(asked) => commands::webhook::run(asked).await,
         Command::Rollout(asked) => commands::rollout::run(asked).await,
+        Command::Calls(asked) => commands::calls::run(asked).await,
         Command::Report(asked) => commands::report::report(asked).await,
         Command::Stats(asked) => commands::report::stats(asked).await,
         Command::Rule(asked) => commands::rule::run(asked).await,

@@ -56,6 +56,9 @@ pub enum Event {
         expires_ms: Option<u64>,
         /// Who entered it. What else was said of the person stays out of the audit log.
         added_by: String,
+        /// The fields that 16 CFR 310.5 requires and the entry lacks. Known from feature level 5.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        missing: Option<Vec<String>>,
     },
     /// An opt-out was removed.
     Released(Removal),
@@ -69,6 +72,9 @@ pub enum Event {
         granted_by: String,
         /// SHA-256 of its proof, hexadecimal; may be empty.
         proof_sha256: String,
+        /// The fields that 16 CFR 310.5 requires and the entry lacks. Known from feature level 5.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        missing: Option<Vec<String>>,
     },
     /// An exemption has ended.
     Ended(Removal),

@@ -30,6 +30,7 @@ pub mod list_name;
 pub mod log_key;
 pub mod moving;
 pub mod number;
+pub mod past;
 pub mod place;
 pub mod placement;
 pub mod privacy;

@@ -14,6 +14,7 @@ use crate::feed::{FeedPage, Topic};
 use crate::ids::{RegistryId, TenantId, VersionId};
 use crate::journal::JournalPage;
 use crate::number::PhoneNumber;
+use crate::past::{PastPage, PastQuery};
 use crate::record::{Record, Table};
 use crate::suppression::{Removal, Suppression};
 
@@ -77,6 +78,8 @@ pub enum ShardQuery {
     },
     /// The tenants that have an active exemption for a number. Needs feature level 5.
     ExemptTenants(PhoneNumber),
+    /// The past of some numbers. Needs feature level 5.
+    Past(PastQuery),
 }
 
 /// Which exemptions.
@@ -212,6 +215,8 @@ pub enum ShardAnswer {
     Cell(Cell),
     /// A part of a feed.
     Feed(FeedPage),
+    /// The past of some numbers.
+    Past(PastPage),
 }
 
 /// One suppression in an answer.

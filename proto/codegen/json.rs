@@ -20,7 +20,9 @@ const HAND_WRITTEN: [&str; 6] = ["Holds", "ImportResult", "RegistrySettings", "R
 const QUERY: &str = "#[derive(utoipa::IntoParams)] #[into_params(parameter_in = Query)]";
 
 /// Attributes that connect messages and fields to hand-written code.
-const ADAPTERS: [(&str, &str); 11] = [
+const ADAPTERS: [(&str, &str); 13] = [
+    ("ExportViolationsRequest", QUERY),
+    ("UploadCallsHeader", QUERY),
     ("UploadSuppressionsHeader", QUERY),
     ("UploadRemovalsHeader", QUERY),
     ("UploadExemptionsHeader", QUERY),

@@ -6,6 +6,7 @@
 //! | `catalog/`, part | the catalog without what lies apart, cut into parts |
 //! | `tenant/`, `rule/`, `key/`, number or id | one of them |
 //! | `waiting/`, revision | a change that waits for the archive of the audit log |
+//! | `history/`, revision | a step of the view's history |
 //! | `restoring/tenant/`, `restoring/rule/`, number or id | one that a restore has brought, until all count |
 //!
 //! Release 0.1 wrote all into `catalog/`. That is read, and put apart by the next change.
@@ -17,6 +18,7 @@ use std::sync::Arc;
 use dnc_consensus::{Keyspace, MachineError, Transition};
 use dnc_core::access::{KeyId, KeyRecord};
 use dnc_core::audit::Waiting;
+use dnc_core::catalog::history::Step;
 use dnc_core::catalog::{Catalog, Restoring};
 use dnc_core::codec;
 use dnc_core::ids::{RequestId, TenantId};
@@ -31,6 +33,7 @@ const TENANTS: &[u8] = b"tenant/";
 const RULES: &[u8] = b"rule/";
 const KEYS: &[u8] = b"key/";
 const WAITING: &[u8] = b"waiting/";
+const HISTORY: &[u8] = b"history/";
 const RESTORING_TENANTS: &[u8] = b"restoring/tenant/";
 const RESTORING_RULES: &[u8] = b"restoring/rule/";
 /// One pair of the state has a limit of its own.
@@ -118,6 +121,7 @@ impl Layout {
         bytes += read(state, RULES, |rule: Rule| drop(catalog.rules.insert(rule.id, Arc::new(rule))))?;
         bytes += read(state, KEYS, |key: KeyRecord| drop(catalog.keys.all.insert(key.id, Arc::new(key))))?;
         bytes += read(state, WAITING, |one: Waiting| drop(catalog.audit.waiting.insert(one.revision, Arc::new(one))))?;
+        bytes += read(state, HISTORY, |step: Step| drop(catalog.history.steps.insert(step.revision, Arc::new(step))))?;
         if let Some(restoring) = &mut catalog.restoring {
             bytes += read(state, RESTORING_TENANTS, |tenant| restoring.tenants.insert(tenant))?;
             bytes += read(state, RESTORING_RULES, |rule: Rule| drop(restoring.rules.insert(rule.id, Arc::new(rule))))?;
@@ -131,9 +135,9 @@ impl Layout {
         let (tenants, rules, keys) = (take(&mut after.tenants), take(&mut after.rules), take(&mut after.keys.all));
         let brought =
             after.restoring.as_mut().map(|restoring| (take(&mut restoring.tenants), take(&mut restoring.rules)));
-        let waiting = take(&mut after.audit.waiting);
+        let (waiting, steps) = (take(&mut after.audit.waiting), take(&mut after.history.steps));
         let rest = codec::encode(after);
-        after.audit.waiting = waiting;
+        (after.audit.waiting, after.history.steps) = (waiting, steps);
         (after.tenants, after.rules, after.keys.all) = (tenants, rules, keys);
         if let (Some(restoring), Some(brought)) = (&mut after.restoring, brought) {
             (restoring.tenants, restoring.rules) = brought;
@@ -146,6 +150,7 @@ impl Layout {
         compare(RULES, &before.rules, &after.rules, &mut entries, &mut bytes);
         compare(KEYS, &before.keys.all, &after.keys.all, &mut entries, &mut bytes);
         compare(WAITING, &before.audit.waiting, &after.audit.waiting, &mut entries, &mut bytes);
+        compare(HISTORY, &before.history.steps, &after.history.steps, &mut entries, &mut bytes);
         let none = Restoring::new(RequestId(0));
         let [before, after] = [before, after].map(|catalog| catalog.restoring.as_deref().unwrap_or(&none));
         compare(RESTORING_TENANTS, before.tenants.by_id(), after.tenants.by_id(), &mut entries, &mut bytes);

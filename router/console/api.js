@@ -90,7 +90,10 @@ function upload(method, url, headers, body, signal, progress) {
 /** @param {Response} answer */
 async function refusal(answer) {
   const problem = { ...(await answer.json().catch(() => ({}))), status: answer.status };
-  const detail = problem.detail ?? `the server returned status ${answer.status}`;
+  // Messages about files name parameters, which are fields here.
+  const detail =
+    problem.detail?.replace(/`?(--)?csv[-_]column`?/g, '"Phone columns"').replace('--time-zone ', '') ??
+    `the server returned status ${answer.status}`;
   const lead = problem.code === 'not-allowed' ? 'Your key does not allow this' : (problem.title ?? 'Request failed');
   return new Failure(`${lead}: ${detail}.`, problem);
 }

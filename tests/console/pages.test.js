@@ -353,4 +353,16 @@ test('the history of a number gives proofs, and the report names a call without 
   await press(tab, 'Show the report');
   await rowOf(tab, 'Violations', '+12015550161', 'unchecked').waitFor();
   assert.match(await downloaded(tab, 'Download the full report'), /^<!doctype html>/i);
+  assert.match(await downloaded(tab, 'Export all violations'), /\+12015550161,unchecked/);
+
+  await fill(tab, { "Dialer's time zone": 'UTC' });
+  await drop(tab, 'cdr.csv', `to,time\n2015550160,${new Date().toISOString().slice(0, -1)}\nanonymous,\n`);
+  await sees(tab, '1 call to import, 1 invalid row');
+  await press(tab, 'Import');
+  await sees(tab, '1 call imported');
+  assert.match(await downloaded(tab, 'Download rejected rows'), /anonymous/);
+  await fill(tab, { "Consumer's time zone": 'America/Chicago' });
+  await press(tab, 'Prepare evidence');
+  await sees(tab, '1 call, 1 violation');
+  assert.match(await cluster.verifyProof(await downloaded(tab, 'Download its proofs')), /opt_out_added/);
 });

@@ -60,7 +60,11 @@ pub enum Command {
     Webhook(crate::commands::webhook::WebhookArgs),
     /// Start enforcing a registry gradually on live calls, and see which calls it would have blocked.
     Rollout(crate::commands::rollout::RolloutArgs),
-    /// Show the compliance report for a period: checks, calls without a valid check, and list ages.
+    /// Import a dialer's call log, and list the calls that were violations.
+    Calls(crate::commands::calls::CallsArgs),
+    /// Show the compliance report for a period: checks, violations, safe harbor requirements and list ages.
+    ///
+    /// Exit codes: 0 if the report was created, with or without violations; 2 if it was not, or if the audit log could not be read.
     Report(crate::commands::report::Report),
     /// Show the size of each list and today's check counts.
     Stats(crate::commands::report::StatsArgs),

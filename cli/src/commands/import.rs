@@ -84,7 +84,7 @@ pub struct Import {
 pub async fn run(asked: Import) -> Result<ExitCode> {
     let total_bytes = total_bytes(&asked.files)?;
     if let Some(path) = &asked.rejects {
-        rejects::check(path, &asked.files)?;
+        rejects::prepare(path, &asked.files)?;
     }
     let header = ImportHeader {
         registry: asked.registry.clone(),

@@ -6,6 +6,7 @@
 pub mod audit;
 pub mod backup;
 mod bar;
+pub mod calls;
 pub mod check;
 pub mod cluster;
 pub mod encryption;

@@ -10,8 +10,21 @@ use dnc_optouts::file::RejectTable;
 
 use crate::output;
 
-/// Refuses to write over a file that is read, before anything is done.
-pub fn check(path: &Path, read: &[PathBuf]) -> Result<()> {
+/// Before anything is done: fails if the file cannot be written, and deletes the rows of an earlier run.
+pub fn prepare(path: &Path, read: &[PathBuf]) -> Result<()> {
+    check(path, read)?;
+    // Standard output, a device or a link is not ours to delete.
+    if output::takes_stdout(path) || path.symlink_metadata().is_ok_and(|it| !it.is_file() && !it.is_dir()) {
+        return Ok(());
+    }
+    create(path)?;
+    // If the directory is read-only, the file stays empty.
+    let _ = std::fs::remove_file(path);
+    Ok(())
+}
+
+/// Refuses to write over a file that is read.
+fn check(path: &Path, read: &[PathBuf]) -> Result<()> {
     if output::takes_stdout(path) {
         return Ok(());
     }
@@ -66,6 +79,16 @@ impl RejectFile {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_unwritable_path_fails_first_and_the_rows_of_an_earlier_run_are_deleted() {
+        let folder = tempfile::tempdir().unwrap();
+        assert!(prepare(&folder.path().join("missing/rejects.csv"), &[]).is_err());
+        let path = folder.path().join("rejects.csv");
+        std::fs::write(&path, "old rows").unwrap();
+        prepare(&path, &[]).unwrap();
+        assert!(!path.exists());
+    }
 
     #[test]
     fn a_file_that_is_read_is_not_written_over() {

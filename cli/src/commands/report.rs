@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use anyhow::{Context, Result};
-use dnc_audit::html;
+use anyhow::{Context, Result, bail};
+use dnc_audit::report_page;
 use dnc_proto::v1::{
     AuditReport, ComplianceReport, ComplianceRequest, ListAge, ListStats, Stats, StatsRequest, SyncShown,
 };
@@ -19,15 +19,31 @@ use crate::output::{self, thousands};
 /// Days that a report is about, today included, unless told.
 const DAYS: i64 = 30;
 
-/// Arguments of `dnc report`.
+/// The days of a report.
 #[derive(clap::Args)]
-pub struct Report {
+pub struct Period {
     /// First day (UTC), as YYYY-MM-DD (default: 29 days before the end date).
     #[arg(long, value_name = "DATE", value_parser = crate::args::date)]
     start_date: Option<Date>,
     /// Last day (UTC), as YYYY-MM-DD (default: today).
     #[arg(long, value_name = "DATE", value_parser = crate::args::date)]
     end_date: Option<Date>,
+}
+
+impl Period {
+    /// The first and the last day.
+    pub fn dates(&self) -> Result<(String, String)> {
+        let last = self.end_date.unwrap_or_else(|| Timestamp::now().to_zoned(TimeZone::UTC).date());
+        let first = self.start_date.or(last.checked_sub(Span::new().days(DAYS - 1)).ok());
+        Ok((first.context("--end-date is too early; pass --start-date too")?.to_string(), last.to_string()))
+    }
+}
+
+/// Arguments of `dnc report`.
+#[derive(clap::Args)]
+pub struct Report {
+    #[command(flatten)]
+    period: Period,
     /// Combine all tenants. Only the tenant `default` can do this.
     #[arg(long)]
     all_tenants: bool,
@@ -35,8 +51,11 @@ pub struct Report {
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
     /// Time limit for reading the audit log, in seconds.
-    #[arg(long, visible_alias = "audit-timeout", value_name = "SECONDS", default_value_t = 600)]
+    #[arg(long, visible_alias = "audit-timeout", value_name = "SECONDS", default_value_t = 3_600)]
     audit_time_s: u32,
+    /// Fail if records have expired, were erased, fall into a gap or are not archived yet, or if there is no audit log.
+    #[arg(long)]
+    strict: bool,
     #[command(flatten)]
     caller: Caller,
 }
@@ -53,19 +72,9 @@ pub struct StatsArgs {
 
 /// Shows what was checked in a period.
 pub async fn report(asked: Report) -> Result<ExitCode> {
-    let last = asked.end_date.unwrap_or_else(|| Timestamp::now().to_zoned(TimeZone::UTC).date());
-    let first = match asked.start_date {
-        Some(first) => first,
-        None => {
-            last.checked_sub(Span::new().days(DAYS - 1)).context("--end-date is too early; pass --start-date too")?
-        }
-    };
-    let request = ComplianceRequest {
-        start_date: first.to_string(),
-        end_date: last.to_string(),
-        all_tenants: asked.all_tenants,
-        audit_time_s: asked.audit_time_s,
-    };
+    let (start_date, end_date) = asked.period.dates()?;
+    let request =
+        ComplianceRequest { start_date, end_date, all_tenants: asked.all_tenants, audit_time_s: asked.audit_time_s };
     let report = super::client(&asked.caller)?
         .compliance(request)
         .await
@@ -73,14 +82,21 @@ pub async fn report(asked: Report) -> Result<ExitCode> {
         .context("failed to create the report")?;
     if let Some(file) = &asked.html {
         let mut page = Whole::create(Some(file.clone()))?;
-        page.write(html::page(&report).as_bytes())?;
+        page.write(report_page::page(&report).as_bytes())?;
         page.finish()?;
     }
     match asked.caller.output {
         Output::Json | Output::Jsonl => output::json(&report)?,
         Output::Text => show_report(&report)?,
     }
-    Ok(ExitCode::SUCCESS)
+    match &report.audit {
+        Some(audit) if !audit.complete => bail!("the report has only check counts: {}", audit.note),
+        Some(audit) if asked.strict && !audit.omissions.is_empty() => {
+            bail!("the report may be incomplete, and --strict is set: {}", audit.note)
+        }
+        None if asked.strict => bail!("the report has no audit records, and --strict is set"),
+        _ => Ok(ExitCode::SUCCESS),
+    }
 }
 
 /// Shows what is held now.
@@ -101,6 +117,9 @@ fn show_report(report: &ComplianceReport) -> Result<()> {
             "tenant {}, {} to {} ({} days)\n",
             report.tenant, period.start_date, period.end_date, period.days
         ))?;
+    }
+    if let Some(audit) = &report.audit {
+        output::line(format_args!("{}\n", report_page::summary(audit).join("\n")))?;
     }
     let suppressions = report.suppressions.unwrap_or_default();
     let mut rows = vec![
@@ -135,10 +154,7 @@ fn show_report(report: &ComplianceReport) -> Result<()> {
 }
 
 fn show_audit(audit: &AuditReport) -> Result<()> {
-    if !audit.note.is_empty() {
-        output::note(format_args!("\naudit log: {}", audit.note));
-    }
-    for table in html::tables(audit) {
+    for table in report_page::tables(audit) {
         output::line(format_args!("\n{}", table.title))?;
         let head: Vec<String> = table.head.iter().map(|name| name.to_uppercase()).collect();
         let rows: Vec<Vec<String>> =

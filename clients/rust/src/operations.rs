@@ -40,6 +40,16 @@ impl Client {
         removed.map_err(|failed| unconfirmed(failed, id.into()))
     }
 
+    /// Exports the violations of a period as CSV, which is complete only if the stream ends without an error. The call is not retried.
+    pub async fn export_violations(
+        &self,
+        request: v1::ExportViolationsRequest,
+    ) -> Result<Streaming<v1::ExportAuditResponse>, Error> {
+        let router = ReportServiceClient::new(self.routers.first_alive(CONNECT).await?);
+        Ok(self
+            .message(router.max_decoding_message_size(MAX_ANSWER_BYTES).export_violations(self.named(request)).await?))
+    }
+
     /// Exports audit records as a file, which is complete only if the stream ends without an error. The call is not retried.
     pub async fn export_audit(
         &self,

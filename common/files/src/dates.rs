@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 
 use jiff::Timestamp;
-use jiff::civil::Date;
+use jiff::civil::{Date, DateTime};
 use jiff::tz::Offset;
 
 use super::decode::text_of;
@@ -23,6 +23,8 @@ const CLOCKS: [&str; 5] = ["", " %H:%M", " %H:%M:%S", " %I:%M %p", " %I:%M:%S %p
 /// The ways to write times that fit those of a file.
 pub struct Dates {
     ways: Vec<Pattern>,
+    /// Whether two dates of the file are written in different ways.
+    contradicts: bool,
 }
 
 impl Dates {
@@ -42,10 +44,10 @@ impl Dates {
                 ways.retain(|_| fits.next() == Some(true));
             } else if all.iter().any(|way| way.read(&text).is_some()) {
                 // Two dates of the file contradict each other, so none tells how the others are written.
-                return Self { ways: all };
+                return Self { ways: all, contradicts: true };
             }
         }
-        Self { ways }
+        Self { ways, contradicts: false }
     }
 
     /// The day of a date or timestamp. With a time zone, it is the earlier of the local day and the day in UTC.
@@ -67,6 +69,26 @@ impl Dates {
         }
         let (time, _) = self.read(text.strip_suffix(" UTC").unwrap_or(text).as_bytes())?;
         Offset::UTC.to_timestamp(time).map_err(|_| LineError::Time)
+    }
+
+    /// The same, where a date that could be either has its month first. Returns whether that decided anything.
+    pub fn prefer_month_first(&mut self) -> bool {
+        let month_first: Vec<Pattern> = self.ways.iter().filter(|way| way.starts_with_month()).cloned().collect();
+        let decides = !self.contradicts && !month_first.is_empty() && month_first.len() < self.ways.len();
+        if decides {
+            self.ways = month_first;
+        }
+        decides
+    }
+
+    /// A date with a time of day, and whether it is in UTC. Otherwise it is a local time.
+    pub fn date_time(&self, text: &str) -> Result<(DateTime, bool), LineError> {
+        let utc = text.strip_suffix(" UTC").or_else(|| text.strip_suffix(" GMT"));
+        match self.read(utc.unwrap_or(text).as_bytes())? {
+            (time, time::TimeForm::Zoned) => Ok((time, true)),
+            (time, time::TimeForm::Local) => Ok((time, utc.is_some())),
+            _ => Err(LineError::Time),
+        }
     }
 
     /// The time that a text is, in all ways that are left.

@@ -22,6 +22,7 @@ mod archive;
 mod cell;
 mod change;
 mod changes;
+mod column_mapping;
 mod columns;
 mod csv;
 mod dates;
@@ -45,6 +46,7 @@ mod plain;
 mod preview;
 mod read_as;
 mod records;
+mod reject_table;
 mod rejects;
 mod rows;
 mod sample;
@@ -63,6 +65,7 @@ use std::io::{Read, Seek};
 
 pub use cell::phone_number;
 pub use changes::{AmbiguousChange, BlockChange, Changes, Latest, Settled, TooManyChanges};
+pub use column_mapping::{ColumnMapping, plain_name};
 pub use dates::{Dates, is_placeholder_date};
 pub use decode::{Encoding, text_of, utf8};
 pub use dnc_core::list_name::{BadNamePattern, Declared, NamePattern, declared_by, declared_by_name};
@@ -74,9 +77,10 @@ pub use mapping::{
     ActionColumn, BadMapping, Columns, Layout, Mapping, NumberColumns, Position, TimeColumn, TimeFormat,
 };
 pub use options::{Options, Purpose};
-pub use plain::{Cells, table};
+pub use plain::{Cells, table, table_with_local_times};
 pub use preview::{FilePreview, Preview, preview};
 pub use read_as::ReadAs;
+pub use reject_table::RejectTable;
 pub use rejects::{REASON_COLUMN, Rejects};
 pub use rows::{FileRow, rows};
 pub use split::cell_spans;

@@ -142,6 +142,9 @@ impl Header {
             _ if self.numbers.contains(&at) => "phone numbers",
             Some(Flag { callable: true, .. }) => "may-call flag",
             Some(_) => "do-not-call flag",
+            None if self.flags.approvals.iter().any(|(column, _)| *column == at) => {
+                "decides whether the row is removed"
+            }
             None if self.area_codes.iter().any(|(_, area)| *area == at) => "area code",
             None if self.countries.contains(&at) => "country",
             None => "",

@@ -41,6 +41,10 @@ enum Field {
 // === impl Pattern ===
 
 impl Pattern {
+    pub fn starts_with_month(&self) -> bool {
+        self.items.first().is_some_and(|item| item.is(Field::Month))
+    }
+
     /// Understands a pattern, if every text that fits it is one time only; the error says what is wrong with it.
     pub fn new(text: &str) -> Result<Self, &'static str> {
         if text.len() > MAX_PATTERN_BYTES || !text.bytes().all(|byte| matches!(byte, b' '..=b'~')) {

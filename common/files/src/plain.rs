@@ -19,13 +19,33 @@ pub type Cells = Result<Vec<String>, LineError>;
 /// Returns notes about what was skipped.
 pub fn table<R: Read + Seek>(
     name: &str,
+    input: R,
+    options: &Options,
+    each: &mut dyn FnMut(u64, Cells),
+) -> Result<Vec<String>, ListFileError> {
+    read(name, input, options, false, each)
+}
+
+/// The same, but a workbook's dates and times have no time zone, as in the workbook. [`table`] gives them as UTC.
+pub fn table_with_local_times<R: Read + Seek>(
+    name: &str,
+    input: R,
+    options: &Options,
+    each: &mut dyn FnMut(u64, Cells),
+) -> Result<Vec<String>, ListFileError> {
+    read(name, input, options, true, each)
+}
+
+fn read<R: Read + Seek>(
+    name: &str,
     mut input: R,
     options: &Options,
+    local_times: bool,
     each: &mut dyn FnMut(u64, Cells),
 ) -> Result<Vec<String>, ListFileError> {
     let options = &Options { purpose: Purpose::Exemptions, ..options.clone() };
     let (mut notes, mut is_second) = (Vec::new(), false);
-    let skipped = walk(name, &mut input, options, &mut |_| {}, &mut |_, input| {
+    let skipped = walk(name, &mut input, options, &mut |_| {}, &mut |part, input| {
         if std::mem::replace(&mut is_second, true) {
             return Err(ListFileError::SeveralTables { file: printable_name(name) });
         }
@@ -41,7 +61,7 @@ pub fn table<R: Read + Seek>(
             input.line(line)?;
         }
         notes.extend((first > 1).then(|| format!("header on line {first}")));
-        lines(input, delimiter, first, each)
+        lines(input, delimiter, first, local_times && part.sheet.is_some(), each)
     })?;
     notes.extend(skipped_note(&skipped));
     Ok(notes)
@@ -51,6 +71,7 @@ fn lines(
     input: &mut Input<'_, '_>,
     delimiter: u8,
     first: u64,
+    drops_zones: bool,
     each: &mut dyn FnMut(u64, Cells),
 ) -> Result<(), ListFileError> {
     let (mut records, mut aside) = (Records::new(delimiter), Splitter::new(delimiter, true));
@@ -59,7 +80,13 @@ fn lines(
         let mut as_row =
             |text: &[u8]| (aside.split(without_end(text)).is_ok() && aside.count() == columns).then_some(true);
         let Some(record) = records.next(input, line, &mut as_row)? else { return Ok(()) };
-        let cells: Vec<String> = records.splitter.fields().map(|cell| text_of(cell).trim().to_owned()).collect();
+        let mut cells: Vec<String> = records.splitter.fields().map(|cell| text_of(cell).trim().to_owned()).collect();
+        for cell in cells.iter_mut().filter(|cell| drops_zones && cell.ends_with('Z')) {
+            // In a workbook's row, text is quoted and dates are not.
+            if records.text().split(|byte| *byte == delimiter).any(|raw| raw == cell.as_bytes()) {
+                cell.pop();
+            }
+        }
         match record.bad {
             Some(why) => each(line, Err(why)),
             None if cells.iter().all(String::is_empty) => {}

@@ -23,6 +23,13 @@ fn is_run(text: &str) -> bool {
     text.trim_start_matches('\'').starts_with(['=', '+', '-', '@', '\t', '\r'])
 }
 
+/// One line of CSV.
+pub fn csv_line(cells: impl Iterator<Item = impl AsRef<[u8]>>) -> Vec<u8> {
+    let mut writer = ::csv::WriterBuilder::new().buffer_capacity(512).from_writer(Vec::new());
+    writer.write_record(cells).expect("memory takes all, and there is one line");
+    writer.into_inner().expect("memory takes all")
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;

@@ -78,7 +78,7 @@ fn tree_of(leaves: &[Hash]) -> Tree {
     Tree { size: leaves.len() as u64, root: merkle::root(leaves) }
 }
 
-fn cipher(secret: &[u8; 32]) -> LessSafeKey {
+pub(crate) fn cipher(secret: &[u8; 32]) -> LessSafeKey {
     LessSafeKey::new(UnboundKey::new(&AES_256_GCM, secret).expect("it has 32 bytes"))
 }
 

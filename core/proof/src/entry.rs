@@ -116,6 +116,16 @@ pub struct Gap {
     pub records: Option<u64>,
 }
 
+/// Values of [`Gap::run`] for gaps of the whole cluster, which have no router. Their cause is [`Cause::Lost`].
+pub mod whole_cluster {
+    /// Another cluster took the archive over.
+    pub const TAKE_OVER: &str = "take_over";
+    /// The archive was replaced by an older copy, and continues under a new key.
+    pub const OLDER_COPY: &str = "older_copy";
+    /// The log was closed, and a new one was opened in an empty archive.
+    pub const NEW_ARCHIVE: &str = "new_archive";
+}
+
 /// Why records are missing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -198,6 +208,22 @@ impl fmt::Display for Gap {
                 f,
                 "router {router} dropped {records} records from {from} to {until} because its buffer was full"
             ),
+            Cause::Lost if self.run == whole_cluster::TAKE_OVER => write!(
+                f,
+                "a new cluster took over the archive: records from {from} to {until} that the previous cluster had not \
+                 archived are missing"
+            ),
+            Cause::Lost if self.run == whole_cluster::OLDER_COPY => write!(
+                f,
+                "the archive was replaced by an older copy, and a new log with a new key continues it: records from \
+                 {from} to {until} are missing"
+            ),
+            Cause::Lost if self.run == whole_cluster::NEW_ARCHIVE => {
+                write!(
+                    f,
+                    "records before {until} are in an earlier log of {after} entries, which is not in this archive"
+                )
+            }
             Cause::Lost => {
                 write!(f, "{records} records of router {router} from {from} to {until} were lost with a shard")
             }

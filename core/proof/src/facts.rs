@@ -32,6 +32,9 @@ pub struct Context {
     /// The revision of the catalog that judged a check, or that a change has made.
     #[serde(skip_serializing_if = "is_nothing")]
     pub revision: u64,
+    /// What a dialer reported about a call, such as its duration, by name.
+    #[serde(skip_serializing_if = "is_nothing")]
+    pub call: BTreeMap<String, String>,
 }
 
 /// What came of it. What is empty is left out.

@@ -10,6 +10,7 @@ pub mod checkpoint;
 mod columns;
 pub mod entry;
 pub mod facts;
+pub mod index;
 pub mod merkle;
 pub mod note;
 mod padded;

@@ -41,6 +41,17 @@ pub struct Proof {
     checkpoint: String,
 }
 
+/// What a file of several proofs calls its format.
+const BUNDLE_FORMAT: &str = "dnc-proofs/1";
+
+/// A file of several proofs.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Bundle {
+    format: String,
+    proofs: Vec<Proof>,
+}
+
 /// Where the entry of a block is in a log.
 pub struct InLog {
     /// The entry, as the log holds it.
@@ -122,6 +133,18 @@ impl Proof {
     pub fn decode(file: &str) -> Result<Proof, BadProof> {
         let proof: Option<Proof> = serde_json::from_str(file.trim_start_matches('\u{feff}')).ok();
         proof.filter(|proof| proof.format == FORMAT).ok_or(BadProof::Form)
+    }
+
+    /// One file with several proofs.
+    pub fn encode_all(proofs: Vec<Proof>) -> String {
+        let bundle = Bundle { format: BUNDLE_FORMAT.into(), proofs };
+        serde_json::to_string_pretty(&bundle).expect("texts and numbers are JSON") + "\n"
+    }
+
+    /// Reads a file with several proofs, if it is one.
+    pub fn decode_all(file: &str) -> Option<Vec<Proof>> {
+        let Bundle { format, proofs } = serde_json::from_str(file.trim_start_matches('\u{feff}')).ok()?;
+        (format == BUNDLE_FORMAT && proofs.iter().all(|proof| proof.format == FORMAT)).then_some(proofs)
     }
 
     /// What it shows, if the log with this key vouches for it.

@@ -70,6 +70,7 @@ pub struct Builder {
     records: Records,
     contexts: HashMap<String, u32>,
     outcomes: HashMap<String, u32>,
+    text_bytes: usize,
 }
 
 // === impl Record ===
@@ -219,24 +220,29 @@ impl Builder {
         self.records.is_empty()
     }
 
+    /// The size of its distinct contexts and outcomes.
+    pub fn text_bytes(&self) -> usize {
+        self.text_bytes
+    }
+
     /// Adds a record.
     pub fn push(&mut self, record: &Record<'_>) {
-        let context = intern(&mut self.contexts, &mut self.records.contexts, record.context);
-        let outcome = intern(&mut self.outcomes, &mut self.records.outcomes, record.outcome);
+        let context = intern(&mut self.contexts, &mut self.records.contexts, &mut self.text_bytes, record.context);
+        let outcome = intern(&mut self.outcomes, &mut self.records.outcomes, &mut self.text_bytes, record.outcome);
         self.records.begin(record.at_ms, record.micros, context, record.id);
         self.records.push(record.number, outcome);
     }
 
     /// Adds the records of some heads. Each of their texts is looked up once, however many share it.
     pub fn extend<'a>(&mut self, from: &Records, heads: impl IntoIterator<Item = Head<'a>>) {
-        let Builder { records, contexts, outcomes } = self;
+        let Builder { records, contexts, outcomes, text_bytes } = self;
         let (mut context_at, mut outcome_at) = (vec![None; from.contexts.len()], vec![None; from.outcomes.len()]);
         for head in heads {
-            let context = || intern(contexts, &mut records.contexts, &from.contexts[head.context]);
+            let context = || intern(contexts, &mut records.contexts, text_bytes, &from.contexts[head.context]);
             let context = *context_at[head.context].get_or_insert_with(context);
             records.begin(head.at_ms, head.micros, context, head.id);
             for (number, theirs) in head.rows.map(|row| from.row(row)) {
-                let outcome = || intern(outcomes, &mut records.outcomes, &from.outcomes[theirs]);
+                let outcome = || intern(outcomes, &mut records.outcomes, text_bytes, &from.outcomes[theirs]);
                 let outcome = *outcome_at[theirs].get_or_insert_with(outcome);
                 records.push(number, outcome);
             }
@@ -257,10 +263,11 @@ impl<'a> FromIterator<Record<'a>> for Records {
     }
 }
 
-fn intern(known: &mut HashMap<String, u32>, texts: &mut Vec<String>, text: &str) -> u32 {
+fn intern(known: &mut HashMap<String, u32>, texts: &mut Vec<String>, bytes: &mut usize, text: &str) -> u32 {
     if let Some(at) = known.get(text) {
         return *at;
     }
+    *bytes += text.len();
     let at = append(texts, text.into());
     known.insert(text.into(), at);
     at

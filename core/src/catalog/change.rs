@@ -349,6 +349,13 @@ pub enum Change {
     /// Changes settings of a tenant. From feature level 5 it replaces `UpdateTenant`, `SetAuditPolicy` and `SetRollout`, which remain
     /// for older logs and for clusters that are being upgraded.
     PatchTenant(Box<SettingsPatch>),
+    /// Reports the cluster's time. Needs feature level 5.
+    ObserveClock {
+        /// Milliseconds since 1970.
+        now_ms: u64,
+        /// Whether an operator confirms this time, even if it is a jump.
+        confirm: bool,
+    },
 }
 
 /// A registry to be added.
@@ -392,6 +399,7 @@ impl Change {
                 | Change::RestorePart { .. }
                 | Change::OpenAudit { .. }
                 | Change::Archived { .. }
+                | Change::ObserveClock { confirm: false, .. }
         )
     }
 }

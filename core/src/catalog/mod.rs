@@ -6,6 +6,8 @@
 
 mod apply;
 mod change;
+mod clock;
+pub mod history;
 pub mod moves;
 pub mod recoveries;
 mod refusal;
@@ -17,6 +19,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 pub use self::change::{Change, Decision, NewRegistry, NodeAddresses};
+pub use self::clock::ClockRecord;
+use self::history::History;
 pub use self::moves::{Duty, Move, Moves, PastPlan, Plan, Purpose, Repair};
 pub use self::recoveries::{Lineage, Recoveries, Recovery, Survivor};
 pub use self::refusal::Refusal;
@@ -80,6 +84,12 @@ pub struct Catalog {
     /// The audit log.
     #[serde(default, skip_serializing_if = "Audit::is_empty")]
     pub audit: Audit,
+    /// The recent changes of the view. Kept from feature level 5.
+    #[serde(default, skip_serializing_if = "History::is_empty")]
+    pub history: History,
+    /// The last trusted time. Kept from feature level 5.
+    #[serde(default, skip_serializing_if = "ClockRecord::is_empty")]
+    pub clock: ClockRecord,
 }
 
 /// What is settled once, when a cluster is founded.

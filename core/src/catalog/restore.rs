@@ -28,6 +28,7 @@ pub struct Restoring {
 
 /// A part of what a catalog will hold.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::large_enum_variant, reason = "one part is handled at a time")]
 pub enum RestorePart {
     /// A tenant.
     Tenant(Tenant),

@@ -18,7 +18,9 @@ use serde::{Deserialize, Serialize};
 pub use self::format::{Format, UnknownFormatName};
 pub use self::moment::Moment;
 pub use self::objection::Objection;
-pub use self::settings::{Fetch, Guard, KEEP_VERSIONS, MAX_LIST_AGE_DAYS, Reading, Schedule, SealedKey, Settings};
+pub use self::settings::{
+    Fetch, Guard, KEEP_VERSIONS, MAX_LIST_AGE_DAYS, Reading, Schedule, SealedKey, Settings, Subscription,
+};
 pub use self::states::StateList;
 pub use self::sync::{Claim, MAX_HISTORY, Outcome, SyncRecord, SyncState, Trigger};
 pub use self::version::{Additions, Content, Coverage, Extent, LoadReport, Source, Version, VersionState};

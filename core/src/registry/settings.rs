@@ -43,6 +43,28 @@ pub struct Settings {
     /// Where it need not cover what it owes.
     #[serde(default)]
     pub waivers: Vec<Waiver>,
+    /// Under which account its lists are obtained. Stored from feature level 5.
+    #[serde(default, skip_serializing_if = "Subscription::is_empty")]
+    pub subscription: Subscription,
+}
+
+/// What 16 CFR 310.5 requires about each version of the National DNC Registry that is used.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Subscription {
+    /// The Subscription Account Number (SAN).
+    pub account: String,
+    /// The company that accesses the registry.
+    pub accessed_by: String,
+    /// The campaigns that it is accessed for.
+    pub campaign: String,
+}
+
+impl Subscription {
+    /// Whether nothing is set.
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 /// By how much a load may change a list, one of its areas or the whole registry, without being forced.
@@ -154,6 +176,7 @@ impl Default for Settings {
             rate_limit: 10,
             sync_adds: false,
             waivers: Vec::new(),
+            subscription: Subscription::default(),
         }
     }
 }

@@ -29,6 +29,9 @@ pub struct TenantOptions {
     pub opt_outs_across_campaigns: bool,
     /// The exemption sources that have a maximum age, by name.
     pub exemption_sources: BTreeMap<String, ExemptionSource>,
+    /// The legal name of the company, for reports.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub company_name: String,
 }
 
 /// An exemption source whose exemptions apply only while it is imported regularly.

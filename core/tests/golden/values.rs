@@ -64,6 +64,7 @@ fn survivor() -> Survivor {
 fn settings() -> Settings {
     Settings {
         jurisdiction: "US-TX".into(),
+        subscription: Default::default(),
         enabled: true,
         max_age_days: 31,
         keep_versions: 3,
@@ -459,5 +460,6 @@ fn options() -> dnc_core::tenant::TenantOptions {
         campaigns: names,
         opt_outs_across_campaigns: true,
         exemption_sources: [("shop".into(), source)].into(),
+        company_name: String::new(),
     }
 }

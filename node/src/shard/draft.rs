@@ -13,6 +13,7 @@ use dnc_core::journal::Event;
 use dnc_core::number::PhoneNumber;
 use dnc_core::suppression::{Removal, Suppression};
 
+use super::apply::Rules;
 use super::bundles::{Attributes, MAX_AT_ONCE, MAX_MEMBERS, Members, common};
 use super::journal::{self, Notes};
 use super::keys::{self, BundleId, EntryName, ExemptionName, LiveKey};
@@ -42,6 +43,7 @@ pub struct Draft<'d, 't> {
     past: Vec<PhoneNumber>,
     /// What the journal is told, if the command is audited.
     notes: Option<Notes>,
+    rules: Rules,
     /// What the feed is told, if the command says when it is given; and the feed's room.
     events: Option<(FeedEntry, u64)>,
 }
@@ -50,11 +52,12 @@ pub struct Draft<'d, 't> {
 
 impl<'d, 't> Draft<'d, 't> {
     /// No change yet, in one of so many shards.
-    pub fn new(tx: &'d mut Transition<'t>, by: Option<Attribution>, shards: u32) -> Draft<'d, 't> {
+    pub fn new(tx: &'d mut Transition<'t>, (by, rules): (Option<Attribution>, Rules), shards: u32) -> Draft<'d, 't> {
         let events =
             |by: &Attribution| (FeedEntry { at_ms: by.actor.at_ms, items: Vec::new() }, Topic::OptOuts.room(shards));
         Draft {
             tx,
+            rules,
             writes: Vec::new(),
             listed: Vec::new(),
             bundles: true,
@@ -126,7 +129,8 @@ impl<'d, 't> Draft<'d, 't> {
     /// A suppression stands from now on.
     pub fn list(&mut self, name: EntryName, suppression: Suppression) {
         self.publish(name, &suppression, OptOutState::Added);
-        self.note(name.tenant, name.number, Some(name.id), || journal::suppressed(name.registry, &suppression));
+        let rules = self.rules;
+        self.note(name.tenant, name.number, Some(name.id), || journal::suppressed(name.registry, &suppression, rules));
         if let Some(end) = suppression.expires_ms {
             self.put(name.due(end), Vec::new());
         }
@@ -276,7 +280,8 @@ impl<'d, 't> Draft<'d, 't> {
 
     /// An exemption stands from now on.
     pub fn grant(&mut self, name: ExemptionName, exemption: Exemption) {
-        self.note(name.tenant, name.number, Some(name.id), || journal::granted(&exemption));
+        let rules = self.rules;
+        self.note(name.tenant, name.number, Some(name.id), || journal::granted(&exemption, rules));
         if let Some(end) = exemption.expires_ms {
             self.put(name.due(end), Vec::new());
         }

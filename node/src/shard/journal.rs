@@ -5,13 +5,14 @@ use std::ops::ControlFlow;
 use dnc_consensus::{Keyspace, Transition};
 use dnc_core::audit::Actor;
 use dnc_core::codec;
-use dnc_core::exemption::Exemption;
+use dnc_core::exemption::{Exemption, Ground};
 use dnc_core::ids::{Position, RegistryId, RequestId, TenantId};
 use dnc_core::journal::{Changes, Event, JournalEntry, JournalPage};
 use dnc_core::number::PhoneNumber;
 use dnc_core::suppression::Suppression;
 use serde::{Deserialize, Serialize};
 
+use super::apply::Rules;
 use super::query::MAX_BYTES;
 use super::records::{read_or_default, said, said_of_exemption};
 use super::{ShardError, keys, scan_from};
@@ -93,20 +94,36 @@ fn walk(
 }
 
 /// That an opt-out stands. Its details were read before it was taken, so nothing is lost by the default.
-pub fn suppressed(registry: RegistryId, suppression: &Suppression) -> Event {
+pub fn suppressed(registry: RegistryId, suppression: &Suppression, rules: Rules) -> Event {
     let Suppression { scope, origin, added_ms, requested_ms, expires_ms, .. } = suppression.clone();
-    let added_by = said(suppression).unwrap_or_default().added_by;
-    Event::Suppressed { registry, scope, origin, added_ms, requested_ms, expires_ms, added_by }
+    let said = said(suppression).unwrap_or_default();
+    let custom =
+        ["seller", "telemarketer", "goods"].map(|name| (name, said.metadata.get(name).map_or("", String::as_str)));
+    let missing = missing(rules, [("consumer_name", said.consumer_name.as_str())].into_iter().chain(custom));
+    Event::Suppressed { registry, scope, origin, added_ms, requested_ms, expires_ms, added_by: said.added_by, missing }
 }
 
 /// The same for an exemption.
-pub fn granted(exemption: &Exemption) -> Event {
+pub fn granted(exemption: &Exemption, rules: Rules) -> Event {
     let said = said_of_exemption(exemption).unwrap_or_default();
+    let required = [
+        ("consumer_name", said.consumer_name.as_str()),
+        ("purpose", &said.purpose),
+        ("consent_request", &said.consent_request),
+        ("proof", &said.proof),
+    ];
+    let count = if exemption.ground == Ground::Consent { required.len() } else { 2 };
     Event::Granted {
         exemption: Exemption { id: RequestId(0), details: Vec::new(), ..*exemption },
+        missing: missing(rules, required.into_iter().take(count)),
         granted_by: said.granted_by,
         proof_sha256: said.proof_sha256,
     }
+}
+
+/// The names of the empty fields. Replicas must store the same, so another list of fields needs new rules.
+fn missing<'a>(rules: Rules, fields: impl Iterator<Item = (&'a str, &'a str)>) -> Option<Vec<String>> {
+    (rules >= Rules::Level5).then(|| fields.filter(|(_, text)| text.is_empty()).map(|(name, _)| name.into()).collect())
 }
 
 // === impl Notes ===

@@ -21,6 +21,7 @@ mod live_index;
 mod loaded;
 mod machine;
 mod overlay;
+mod past;
 mod prefetch;
 mod prune;
 mod query;
@@ -123,8 +124,8 @@ pub struct Shard {
     barrier: AtomicU64,
     /// What the filter was good for.
     filtered: Filtered,
-    /// Who gives the command that is being applied, if it says so. Commands come one at a time.
-    attribution: Mutex<Option<Attribution>>,
+    /// Who gives the command that is being applied, if it says so, and its rules. Commands come one at a time.
+    attribution: Mutex<(Option<Attribution>, apply::Rules)>,
     /// Whether a command is being applied that can add to a feed.
     feeds_may_grow: AtomicBool,
     /// Told once such a command is applied.
@@ -156,7 +157,7 @@ impl Shard {
             requests: Mutex::new(Requests::default()),
             barrier: AtomicU64::new(0),
             filtered: Filtered::default(),
-            attribution: Mutex::default(),
+            attribution: Mutex::new((None, apply::Rules::Level0)),
             feeds_may_grow: AtomicBool::new(false),
             feeds_grown: watch::Sender::new(()),
         })

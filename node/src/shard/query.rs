@@ -43,6 +43,7 @@ impl Shard {
             ShardQuery::Exemptions { .. } => Err(ShardError::Foreign),
             ShardQuery::SearchExemptions(search) => search_exemptions::page(state, search, deadline),
             ShardQuery::ExemptTenants(number) => Ok(ShardAnswer::Tenants(loaded.exempt_tenants(*number))),
+            ShardQuery::Past(query) => self.past(&loaded, query).map(ShardAnswer::Past),
             ShardQuery::Live => live(state),
             ShardQuery::Counts { tenant, first, last } => counts(state, *tenant, *first, *last),
             ShardQuery::Table { table, after } => tables::page(state, *table, after.as_deref()),

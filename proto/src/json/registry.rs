@@ -30,6 +30,15 @@ pub struct RegistrySettings {
     rate_limit: u32,
     /// Whether synced lists are added to the current list instead of replacing it.
     sync_adds: bool,
+    /// The Subscription Account Number (SAN) under which lists are obtained.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    subscription_account: Option<String>,
+    /// The company that obtains the lists.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    accessed_by: Option<String>,
+    /// The campaigns that the lists are obtained for.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    campaign: Option<String>,
     waivers: Vec<Waiver>,
 }
 
@@ -133,6 +142,15 @@ pub struct RegistryBody {
     /// Whether synced lists are added to the current list instead of replacing it. For partner, litigation and wireless
     /// lists only.
     sync_adds: Option<bool>,
+    /// The Subscription Account Number (SAN) under which lists are obtained. It is recorded with each version.
+    #[schema(max_length = 128)]
+    subscription_account: Option<String>,
+    /// The company that obtains the lists. It is recorded with each version.
+    #[schema(max_length = 128)]
+    accessed_by: Option<String>,
+    /// The campaigns that the lists are obtained for. It is recorded with each version.
+    #[schema(max_length = 128)]
+    campaign: Option<String>,
     /// Waivers of required coverage. They replace all existing waivers.
     #[schema(nullable = false, max_items = 32)]
     waivers: Option<Vec<Waiver>>,
@@ -284,6 +302,9 @@ impl From<v1::RegistrySettings> for RegistrySettings {
             schedule: settings.schedule.and_then(some),
             rate_limit: number(settings.rate_limit),
             sync_adds: settings.sync_adds.unwrap_or_default(),
+            subscription_account: settings.subscription_account.and_then(some),
+            accessed_by: settings.accessed_by.and_then(some),
+            campaign: settings.campaign.and_then(some),
             waivers: settings.waivers.unwrap_or_default().waivers.into_iter().map(Waiver::from).collect(),
         }
     }
@@ -321,6 +342,9 @@ impl From<RegistryBody> for v1::RegistrySettings {
             }),
             rate_limit: body.rate_limit,
             sync_adds: body.sync_adds,
+            subscription_account: body.subscription_account,
+            accessed_by: body.accessed_by,
+            campaign: body.campaign,
             waivers: body
                 .waivers
                 .map(|waivers| v1::Waivers { waivers: waivers.into_iter().map(v1::Waiver::from).collect() }),

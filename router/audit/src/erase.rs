@@ -15,7 +15,7 @@ use jiff::civil::Date;
 use tokio::time::Instant;
 
 use crate::archive::name::BlockName;
-use crate::archive::{Archive, Log, Retention, Scope};
+use crate::archive::{Archive, Log, Retention, Scope, keys};
 use crate::search::CATCH_UP;
 use crate::{Audit, Error, LONG, filter, words};
 
@@ -34,6 +34,9 @@ impl Audit {
         let work = async {
             let folder = words::folder(&self.cluster.known().catalog, Some(tenant))?;
             self.refuse_held(&folder).await?;
+            if archive.keys.place.keeps_versions(keys::SIGNING).await? {
+                return Err(Error::Versioned);
+            }
             let mut log = self.all_of(&folder).await?;
             let mut done = v1::EraseAuditResponse { dry_run: asked.dry_run, ..v1::EraseAuditResponse::default() };
             for day in archive.days(&folder).await?.into_iter().filter(|day| days.contains(day)) {
@@ -69,6 +72,7 @@ impl Audit {
                     }
                 }
             }
+            self.archiver()?.prune_index(&folder).await?;
             // Last, so that one lost block does not keep the others from being erased.
             self.walk(&log, Scope::days(&folder, days.clone(), None)).await?.require_keys().await?;
             Ok(done)
@@ -92,6 +96,11 @@ impl Audit {
     async fn replace(&self, name: &BlockName, generations: &[u32], key: &Key, erased: usize) -> Result<(), Error> {
         let archiver = self.archiver()?;
         self.refuse_held(&name.shelf.tenant).await?;
+        for generation in generations {
+            if archiver.archive.keys.place.keeps_versions(&name.key_path(*generation)).await? {
+                return Err(Error::Versioned);
+            }
+        }
         archiver
             .say(vec![Statement::Erased { block: name.index, records: erased as u64, by: actor::current().key }])
             .await?;

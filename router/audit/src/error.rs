@@ -72,9 +72,21 @@ pub enum Error {
     /// Records were not confirmed.
     #[error("the records were not replicated in time; it is safe to retry")]
     NotReplicated,
-    /// A report cannot hold so much.
-    #[error("the period has more than {0} calls and opt-outs; request a shorter period")]
+    /// An evidence file cannot hold so much.
+    #[error("the range has more than {0} calls and related records; request a shorter range")]
     TooMany(usize),
+    /// Deleted keys would stay readable.
+    #[error(
+        "the archive's keys are in a bucket with versioning or object lock, where a deleted key stays readable; copy them \
+         to a bucket without either, set `audit.keys_place` to it, and destroy the old versions"
+    )]
+    Versioned,
+    /// A report cannot sort its records.
+    #[error("failed to use a temporary file in the router's spool_dir: {0}")]
+    Spool(#[from] std::io::Error),
+    /// A call log cannot be read.
+    #[error("{0}")]
+    File(String),
     /// An export cannot be written.
     #[error("failed to write the export: {0}")]
     Export(String),
@@ -122,7 +134,7 @@ impl From<tokio::task::JoinError> for Error {
 impl Failure for Error {
     fn kind(&self) -> Kind {
         match self {
-            Error::Invalid(_) => Kind::Invalid,
+            Error::Invalid(_) | Error::File(_) => Kind::Invalid,
             Error::NotTheirs => Kind::Forbidden,
             Error::NoRecord => Kind::NotFound,
             Error::NoArchive
@@ -132,12 +144,14 @@ impl Failure for Error {
             | Error::OtherCluster(_)
             | Error::Damaged { .. }
             | Error::TooMany(_)
+            | Error::Versioned
             | Error::TooSlow(_) => Kind::Precondition,
             Error::Busy => Kind::Exhausted,
             Error::NotReady
             | Error::Place { .. }
             | Error::Overtaken
             | Error::Behind
+            | Error::Spool(_)
             | Error::NotReplicated
             | Error::Stopping
             | Error::Write(_)

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! checks, calls -> record/   -> journals of the shards --+
-//! opt-outs, exemptions -------> (with the change itself) +-> archiver/ -> archive/ -> search, prove, export, report, verify, erase
+//! opt-outs, exemptions -------> (with the change itself) +-> archiver/ -> archive/ -> search, prove, export, report, evidence, verify, erase
 //! changes of the catalog -----> the catalog -------------+
 //! ```
 //!
@@ -14,8 +14,10 @@ mod archiver;
 mod calls;
 mod erase;
 mod error;
+mod evidence;
 mod export;
 mod filter;
+mod html;
 mod options;
 mod policy;
 mod prove;
@@ -28,6 +30,7 @@ mod tests;
 mod verify;
 mod words;
 
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -47,12 +50,13 @@ use tokio_util::sync::CancellationToken;
 
 use self::archive::Archive;
 use self::archiver::Archiver;
+pub use self::calls::import::CallLog;
 pub use self::error::Error;
-pub use self::export::Format;
+pub use self::export::{Export, Format};
 pub use self::options::AuditOptions;
 pub use self::policy::shown as shown_policy;
 pub use self::record::{AuditIds, CheckRecord, Recorder};
-pub use self::report::html;
+pub use self::report::page as report_page;
 pub use self::search::shown;
 pub use self::verify::{Offline, verify_offline};
 
@@ -74,6 +78,8 @@ pub struct Audit {
     slots: Arc<Shares>,
     /// For verification, which tenants cannot crowd out.
     admin_slots: Arc<Shares>,
+    /// Where reports sort their records.
+    spool_dir: Arc<Path>,
     stop: CancellationToken,
 }
 
@@ -108,6 +114,7 @@ impl Audit {
             has_waited: Arc::default(),
             slots: Shares::new(AT_ONCE),
             admin_slots: Shares::new(AT_ONCE / 2),
+            spool_dir: std::env::temp_dir().into(),
             stop,
         }
     }
@@ -119,6 +126,11 @@ impl Audit {
         }
         let archiver = Archiver::new(self.cluster.clone(), Archive::of(options, reaching)?, options, reaching)?;
         Ok(Audit { archiver: Some(Arc::new(archiver)), ..self })
+    }
+
+    /// Uses this directory for temporary files.
+    pub fn with_spool_dir(self, directory: &Path) -> Audit {
+        Audit { spool_dir: directory.into(), ..self }
     }
 
     /// What takes the records of checks.
@@ -183,7 +195,7 @@ impl Audit {
     /// Does what takes long, within its limits.
     async fn bounded<T>(
         &self,
-        _slot: Permit,
+        _slot: impl Send,
         limit: Duration,
         work: impl Future<Output = Result<T, Error>>,
     ) -> Result<T, Error> {

@@ -1,9 +1,10 @@
-//! Finds records. There is no index: the blocks of the days that are asked for are read, one after the other.
+//! Finds records. A search by number reads only the blocks that the index names; any other reads all blocks of its days.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_cluster::actor;
+use dnc_cluster::shares::Account;
 use dnc_core::failure::Invalid;
 use dnc_proof::block::Block;
 use dnc_proof::entry::{CLUSTER, Kind};
@@ -16,7 +17,7 @@ use tokio::time::Instant;
 use crate::archive::name::{BlockName, RecordId};
 use crate::archive::{Log, Scope, Walk};
 use crate::filter::Filter;
-use crate::{Audit, Error, Reader, words};
+use crate::{Audit, Error, LONG, Reader, words};
 
 /// Records in a page unless more are asked for, and at most.
 const PAGE: u32 = 100;
@@ -68,7 +69,8 @@ pub fn shown(place: (u64, u64), kind: Kind, record: &Record<'_>, by: Context, ou
     };
     let (outcome, call_id) = match kind {
         Kind::Changes => (outcome.with("entry_id", record.id), ""),
-        Kind::Checks | Kind::Calls => (outcome, record.id),
+        Kind::Checks => (outcome, record.id),
+        Kind::Calls => (by.call.iter().fold(outcome, |outcome, (name, value)| outcome.with(name, value)), record.id),
     };
     v1::AuditRecord {
         id: RecordId(place.0, place.1 as usize).to_string(),
@@ -172,6 +174,15 @@ impl Audit {
         let tenant = self.cluster.known().catalog.tenant_named(folder).map(|tenant| tenant.id);
         debug_assert!(tenant.is_some() || folder == CLUSTER);
         self.note(tenant, &actor::current(), None, &Outcome::of("audit_read").with("how", how));
+    }
+
+    /// Brings the index by number up to date.
+    pub async fn index(&self) -> Result<v1::AuditIndex, Error> {
+        let work = async {
+            let archiver = self.archiver()?;
+            archiver.index_all(&archiver.catch_up(Instant::now() + CATCH_UP).await?.0).await
+        };
+        self.bounded(self.slot(Account::Cluster)?, LONG, work).await
     }
 
     /// The blocks of a scope.

@@ -15,6 +15,7 @@ use futures::{StreamExt, stream};
 use jiff::civil::Date;
 use tokio::time::Instant;
 
+use crate::archive::index::INDEX;
 use crate::archive::keys::{Keys, SIGNING};
 use crate::archive::log::{self, CHECKPOINT, WITNESSED};
 use crate::archive::name::BlockName;
@@ -88,10 +89,11 @@ async fn verify(
     witnesses: &[PublicKey],
 ) -> Result<v1::AuditVerification, Error> {
     let opened = !archive.keys.ring.is_empty();
+    let has_keys = opened || !archive.keys.place.list("").await?.is_empty();
     let mut verifying = Verifying {
         archive,
-        has_keys: opened || !archive.keys.place.list("").await?.is_empty(),
-        found: v1::AuditVerification { opened, ..v1::AuditVerification::default() },
+        has_keys,
+        found: v1::AuditVerification { opened, keys_checked: has_keys, ..v1::AuditVerification::default() },
         gaps: VecDeque::new(),
         absent: BTreeMap::new(),
         erased: BTreeMap::new(),
@@ -167,6 +169,16 @@ impl Verifying<'_> {
         if self.has_keys {
             let checked = self.archive.keys.check(SIGNING).await;
             self.tolerate(checked)?;
+        }
+        for tenant in place.list(INDEX).await? {
+            for segment in self.archive.segment_files(&tenant).await? {
+                if self.archive.is_segment_damaged(&tenant, &segment).await? {
+                    self.fault(format!(
+                        "{} or its key is corrupt; `dnc audit index` rebuilds it",
+                        segment.path(&tenant)
+                    ));
+                }
+            }
         }
         self.settle(checkpoint, key).await
     }

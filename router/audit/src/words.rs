@@ -7,7 +7,7 @@ use dnc_core::gate::Stage;
 use dnc_core::hex;
 use dnc_core::ids::{RegistryId, TenantId, VersionId};
 use dnc_core::journal::Event;
-use dnc_core::registry::{Coverage, Settings, SyncRecord};
+use dnc_core::registry::{Coverage, RegistryKind, Settings, Subscription, SyncRecord};
 use dnc_core::suppression::{Removal, Scope};
 use dnc_core::tenant::SettingsPatch;
 use dnc_core::tenant::{AreaSet, Holds, Terms};
@@ -26,11 +26,21 @@ use crate::Error;
 /// Events that reports look for.
 pub const SUPPRESSED: &str = "opt_out_added";
 pub const RELEASED: &str = "opt_out_removed";
+pub const GRANTED: &str = "exemption_granted";
+pub const ENDED: &str = "exemption_ended";
+pub const ACTIVATED: &str = "version_activated";
 pub const SYNCED: &str = "sync_ended";
 pub const GAP: &str = "gap";
 pub const RESUMED: &str = "router_resumed";
 /// The detail of a CLEAR check that says when the first list or exemption behind it expires. Release 0.2 did not record it.
 pub const VALID_UNTIL: &str = "valid_until";
+/// The detail that lists the fields of 16 CFR 310.5 that a record lacks, or says `none`. Release 0.2 did not record it.
+pub const MISSING_FIELDS: &str = "missing_fields";
+
+/// The value of [`MISSING_FIELDS`].
+pub fn missing_fields(names: impl IntoIterator<Item = impl ToString>) -> String {
+    Some(joined(names)).filter(|names| !names.is_empty()).unwrap_or_else(|| "none".into())
+}
 
 /// The folder of the archive with the records of a tenant, or of the whole cluster.
 pub fn folder(catalog: &Catalog, tenant: Option<TenantId>) -> Result<String, Error> {
@@ -48,6 +58,11 @@ pub fn moment(ms: u64) -> Timestamp {
 /// The other way round; 0 for what was before.
 pub fn millis(at: Timestamp) -> u64 {
     u64::try_from(at.as_millisecond()).unwrap_or(0)
+}
+
+/// The time in a detail of a record, if it has one.
+pub fn time_of(outcome: &Outcome, detail: &str) -> Option<u64> {
+    outcome.detail(detail).parse().ok().map(millis)
 }
 
 /// Its day, UTC.
@@ -103,7 +118,7 @@ pub fn event(event: &Event, catalog: &Catalog) -> Outcome {
         Outcome::of(name).with("reason", &removal.reason).with("removed_by", &removal.removed_by)
     };
     match event {
-        Event::Suppressed { registry, scope, origin, added_ms, requested_ms, expires_ms, added_by } => {
+        Event::Suppressed { registry, scope, origin, added_ms, requested_ms, expires_ms, added_by, missing } => {
             let scope = match scope {
                 Scope::Tenant => "tenant".to_owned(),
                 Scope::Brand(name) => format!("brand {name}"),
@@ -115,18 +130,20 @@ pub fn event(event: &Event, catalog: &Catalog) -> Outcome {
                 .with("origin", origin.as_str())
                 .with("added_at", time(*added_ms))
                 .with("expires_at", maybe(expires_ms.map(time)))
-                .with("added_by", added_by);
+                .with("added_by", added_by)
+                .with(MISSING_FIELDS, maybe(missing.as_ref().map(missing_fields)));
             requested_ms.iter().fold(outcome, |outcome, ms| outcome.with("requested_at", time(*ms)))
         }
         Event::Released(removal) => ended(RELEASED, removal),
         Event::Verified => Outcome::of("opt_out_verified"),
-        Event::Granted { exemption, granted_by, proof_sha256 } => Outcome::of("exemption_granted")
+        Event::Granted { exemption, granted_by, proof_sha256, missing } => Outcome::of(GRANTED)
+            .with(MISSING_FIELDS, maybe(missing.as_ref().map(missing_fields)))
             .with("ground", exemption.ground.as_str())
             .with("since", exemption.since)
             .with("expires_at", maybe(exemption.expires_ms.map(time)))
             .with("granted_by", granted_by)
             .with("proof_sha256", proof_sha256),
-        Event::Ended(removal) => ended("exemption_ended", removal),
+        Event::Ended(removal) => ended(ENDED, removal),
         Event::Erased => Outcome::of("words_erased"),
     }
 }
@@ -144,7 +161,7 @@ pub fn change(change: &Change, catalog: &Catalog) -> Outcome {
         }
         Change::RetireRegistry { registry } => of_registry("registry_retired", registry),
         Change::Activate { registry, version, from, .. } => {
-            let activated = of_registry("version_activated", registry).with("version", version);
+            let activated = subscription(of_registry(ACTIVATED, registry).with("version", version), catalog, *registry);
             content(activated.with("replaces", maybe(*from)), catalog, *registry, *version)
         }
         Change::EndSync { registry, record, .. } => sync(of_registry(SYNCED, registry), record),
@@ -156,6 +173,7 @@ pub fn change(change: &Change, catalog: &Catalog) -> Outcome {
         Change::PatchTenant(patch) => patched(patch, catalog),
         Change::SetWebhook { name, webhook: now, .. } => webhook(of("webhook_set").with("webhook", name), now),
         Change::RemoveWebhook { name, .. } => of("webhook_removed").with("webhook", name),
+        Change::ObserveClock { now_ms, .. } => of("clock_confirmed").with("time", time(*now_ms)),
         Change::CloseAudit => of("audit_closed"),
         Change::AddRule(rule) => of("rule_added")
             .with("rule_id", rule.id)
@@ -241,6 +259,16 @@ fn settings(outcome: Outcome, settings: &Settings) -> Outcome {
         .with("waivers", if settings.waivers.is_empty() { String::new() } else { json(&settings.waivers) })
 }
 
+/// Under which account a registry's lists are obtained. 16 CFR 310.5 requires that for the National DNC Registry.
+fn subscription(outcome: Outcome, catalog: &Catalog, registry: RegistryId) -> Outcome {
+    let Some(registry) = catalog.registries.get(&registry) else { return outcome };
+    let Subscription { account, accessed_by, campaign } = &registry.settings.subscription;
+    let fields = [("subscription_account", account), ("accessed_by", accessed_by), ("campaign", campaign)];
+    let missing = fields.iter().filter(|(_, text)| text.is_empty()).map(|(name, _)| name);
+    let missing = (registry.kind == RegistryKind::Federal).then(|| missing_fields(missing));
+    fields.iter().fold(outcome, |outcome, (name, text)| outcome.with(name, text)).with(MISSING_FIELDS, maybe(missing))
+}
+
 /// What a version holds, as long as the catalog still knows it.
 fn content(outcome: Outcome, catalog: &Catalog, registry: RegistryId, version: VersionId) -> Outcome {
     let Some(content) = catalog.registries.get(&registry).and_then(|known| known.versions.get(&version)?.content())
@@ -296,6 +324,7 @@ fn patched(patch: &SettingsPatch, catalog: &Catalog) -> Outcome {
         .with("opt_outs_across_campaigns", options.opt_outs_across_campaigns)
         .with("exemption_sources", list(sources.collect()))
         .with("suspended", options.suspended.as_deref().unwrap_or_default())
+        .with("company_name", &options.company_name)
         .with("require_tenant", options.require_tenant)
 }
 

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use dnc_core::catalog::ShardMap;
+use dnc_core::catalog::{Catalog, Change};
 use dnc_core::command::{MAX_SWEEP, ShardCommand, ShardReply};
 use dnc_core::ids::{NodeId, ShardId};
 use futures::StreamExt;
@@ -54,11 +54,22 @@ async fn round(cluster: &SharedCluster, clock: &Clock) {
     }
     let nodes = cluster.replicas(Instant::now() + LIMIT).await;
     clock.heed(&dnc_cluster::node_clocks(&nodes));
-    futures::stream::iter(due(&known.catalog.shard_map, &nodes))
+    let sweeps = futures::stream::iter(due(&known.catalog, &nodes))
         .map(|(shard, now_ms)| sweep(cluster, shard, now_ms))
         .buffer_unordered(SHARDS_AT_ONCE)
-        .for_each(async |()| {})
-        .await;
+        .for_each(async |()| {});
+    tokio::join!(sweeps, report_time(cluster, &known.catalog, clock));
+}
+
+/// Tells the catalog the time, against which a later jump is detected.
+async fn report_time(cluster: &SharedCluster, catalog: &Catalog, clock: &Clock) {
+    let Some(now_ms) = clock.judging().map(|now| now.ms) else { return };
+    let jump_ms = catalog.clock_jump_from(now_ms).map_or(0, |trusted_ms| now_ms - trusted_ms);
+    metrics::gauge!("dnc_clock_jump_seconds").set((jump_ms / 1_000) as f64);
+    if catalog.wants_clock(now_ms) {
+        // The next round tries again.
+        let _ = cluster.propose(&Change::ObserveClock { now_ms, confirm: false }, LIMIT).await;
+    }
 }
 
 async fn sweep(cluster: &SharedCluster, shard: ShardId, now_ms: u64) {
@@ -86,7 +97,8 @@ async fn sweep(cluster: &SharedCluster, shard: ShardId, now_ms: u64) {
 }
 
 /// The shards of which entries are due, each with the newest time that a majority of its replicas' clocks have reached.
-fn due(map: &ShardMap, nodes: &[NodeReplicas]) -> Vec<(ShardId, u64)> {
+/// After a clock jump, that is the last trusted time. Checks compare exemptions with the clock themselves.
+fn due(catalog: &Catalog, nodes: &[NodeReplicas]) -> Vec<(ShardId, u64)> {
     let mut clocks: BTreeMap<NodeId, u64> = BTreeMap::new();
     let mut first: BTreeMap<u32, u64> = BTreeMap::new();
     for (node, response) in nodes.iter().filter_map(|asked| Some((asked.node, asked.result.as_ref().ok()?))) {
@@ -102,9 +114,11 @@ fn due(map: &ShardMap, nodes: &[NodeReplicas]) -> Vec<(ShardId, u64)> {
             let shard = ShardId(shard);
             // A replica that does not say what time it is supports none.
             let mut reached: Vec<u64> =
-                map.replicas(shard).iter().map(|node| clocks.get(node).copied().unwrap_or(0)).collect();
+                catalog.shard_map.replicas(shard).iter().map(|node| clocks.get(node).copied().unwrap_or(0)).collect();
             reached.sort_unstable_by(|a, b| b.cmp(a));
-            let now_ms = *reached.get(reached.len() / 2)?;
+            let reached = *reached.get(reached.len() / 2)?;
+            // Time 1 ends nothing by its expiry, but still ends the exemptions that an earlier release left next to an opt-out.
+            let now_ms = catalog.trusted_ms(reached).max(reached.min(1));
             (due_ms <= now_ms).then_some((shard, now_ms))
         })
         .collect()
@@ -131,8 +145,8 @@ mod tests {
     }
 
     fn swept(nodes: &[NodeReplicas]) -> Vec<(u32, u64)> {
-        let map = ShardMap { replicas: vec![vec![1, 2, 3]] };
-        due(&map, nodes).into_iter().map(|(shard, now_ms)| (shard.0, now_ms)).collect()
+        let catalog = &Fake::founded().known().catalog;
+        due(catalog, nodes).into_iter().map(|(shard, now_ms)| (shard.0, now_ms)).collect()
     }
 
     #[test]
@@ -141,6 +155,16 @@ mod tests {
         // One clock that runs far ahead ends nothing early, and one that lags holds nothing up.
         assert_eq!(swept(&[says(1, 9_999, 95), says(2, 90, 95), says(3, 80, 95)]), []);
         assert_eq!(swept(&[says(1, 100, 95), says(2, 99, 95), says(3, 0, 95)]), [(0, 99)]);
+    }
+
+    #[test]
+    fn after_a_clock_jump_nothing_is_due_until_it_is_confirmed() {
+        let (fake, now_ms, later_ms) = (Fake::upgraded(), 1_800_000_000_000, 2_000_000_000_000);
+        let nodes = [1, 2, 3].map(|node| says(node, later_ms, now_ms + 1));
+        fake.change(Change::ObserveClock { now_ms, confirm: false });
+        assert_eq!(due(&fake.known().catalog, &nodes), []);
+        fake.change(Change::ObserveClock { now_ms: later_ms, confirm: true });
+        assert_eq!(due(&fake.known().catalog, &nodes), [(ShardId(0), later_ms)]);
     }
 
     #[test]

@@ -169,6 +169,9 @@ fn settings(settings: &Settings) -> v1::RegistrySettings {
         })),
         rate_limit: Some(settings.rate_limit.into()),
         sync_adds: Some(settings.sync_adds),
+        subscription_account: Some(settings.subscription.account.clone()),
+        accessed_by: Some(settings.subscription.accessed_by.clone()),
+        campaign: Some(settings.subscription.campaign.clone()),
         waivers: Some(v1::Waivers { waivers: settings.waivers.iter().map(waiver).collect() }),
     }
 }

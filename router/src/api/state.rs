@@ -92,7 +92,7 @@ impl State {
         let imports = Imports::new(cluster.clone(), Arc::clone(&lists), stop.clone());
         let (secrets, ended) = (Secrets::default(), stop.clone());
         let syncs = Syncs::new(cluster.clone(), imports.clone(), Arc::clone(&lists), secrets.clone(), ended);
-        let audit = Audit::new(cluster.clone(), &options.audit, stop.clone());
+        let audit = Audit::new(cluster.clone(), &options.audit, stop.clone()).with_spool_dir(&options.spool_dir);
         let violations = Violations::new(cluster.clone());
         let events = Events::new(cluster.clone(), &options.events, stop.clone());
         let reports = Reports::new(cluster.clone(), counting.clone(), options.write_deadline());

@@ -4,17 +4,24 @@ use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
 use std::time::Duration;
 
+use dnc_audit::CallLog;
 use dnc_cluster::shares::{Account, Permit};
 use dnc_core::failure::{Failure, Invalid, Kind};
+use dnc_core::ids::TenantId;
 use dnc_optouts::file::upload::UploadedFile;
+use dnc_proto::v1;
 use futures::{Stream, StreamExt};
 use prost::bytes::Bytes;
 use tokio::io::{AsyncSeekExt, AsyncWriteExt};
+use tokio::time::{Instant, timeout_at};
 
 use super::operations::{Call, Result};
 
 /// The most text that an uploaded workbook may keep in the router's memory.
 const MAX_WORKBOOK_BYTES: u64 = 64 << 20;
+
+/// The time for a whole file to arrive, so that a slow client cannot keep its slot.
+const MAX_TIME: Duration = Duration::from_secs(3_600);
 
 /// Why an upload was not accepted.
 #[derive(Debug, thiserror::Error)]
@@ -23,7 +30,7 @@ pub enum UploadError {
     Busy(Duration),
     #[error("the file is larger than {0} bytes (max_upload_bytes); use the dnc command, which reads it locally")]
     TooLarge(u64),
-    #[error("the upload was interrupted; send the file again")]
+    #[error("the upload was interrupted or too slow; send the file again")]
     Interrupted,
     #[error("cannot store the upload: {0}")]
     Spool(#[from] io::Error),
@@ -59,8 +66,10 @@ pub async fn spool(call: &Call, mut chunks: impl Stream<Item = Result<Bytes>> + 
     let (max, idle) = (call.options.max_upload_bytes, Duration::from_secs(call.options.import.idle_s));
     let mut file =
         tokio::fs::File::from_std(tempfile::tempfile_in(&call.options.spool_dir).map_err(UploadError::Spool)?);
-    let mut bytes = 0;
-    while let Some(chunk) = tokio::time::timeout(idle, chunks.next()).await.map_err(|_| UploadError::Interrupted)? {
+    let (mut bytes, deadline) = (0, Instant::now() + MAX_TIME);
+    while let Some(chunk) =
+        timeout_at(deadline.min(Instant::now() + idle), chunks.next()).await.map_err(|_| UploadError::Interrupted)?
+    {
         let chunk = chunk?;
         bytes += chunk.len() as u64;
         if bytes > max {
@@ -73,7 +82,7 @@ pub async fn spool(call: &Call, mut chunks: impl Stream<Item = Result<Bytes>> + 
     Ok(Spooled { file: file.into_std().await, slot })
 }
 
-/// Stores an opt-out or exemption file.
+/// Stores an opt-out file, an exemption file or a call log.
 pub async fn receive(
     call: &Call,
     file_name: &str,
@@ -82,6 +91,38 @@ pub async fn receive(
 ) -> Result<UploadedFile<Spooled>> {
     let (name, reading) = settings(file_name.into(), default_country, call.options.max_upload_bytes)?;
     Ok(UploadedFile { name, content: spool(call, chunks).await?, reading })
+}
+
+/// Records the calls of a call log.
+pub async fn record_calls(
+    call: &Call,
+    tenant: TenantId,
+    header: v1::UploadCallsHeader,
+    file: UploadedFile<Spooled>,
+) -> Result<v1::UploadResult> {
+    let items =
+        |list: &str| list.split(',').filter(|item| !item.trim().is_empty()).map(String::from).collect::<Vec<_>>();
+    let mappings =
+        items(&header.column).into_iter().map(|item| item.parse().map_err(|why: &str| Invalid::new("column", why)));
+    let log = CallLog {
+        name: file.name,
+        content: file.content,
+        reading: file.reading,
+        time_zone: header.time_zone,
+        mappings: mappings.collect::<std::result::Result<_, _>>()?,
+        defaults: items(&header.set),
+        dry_run: header.dry_run,
+        max_reject_bytes: 1 << 20,
+    };
+    let result = log.import(|calls| call.audit.report_calls(tenant, calls, call.options.write_deadline())).await;
+    Ok(result.map_err(|error| match error {
+        dnc_audit::Error::File(why) => dnc_audit::Error::File(
+            why.replace("--time-zone ", "time_zone=")
+                .replace("--column", "the parameter column")
+                .replace("--set", "the parameter set"),
+        ),
+        other => other,
+    })?)
 }
 
 impl Read for Spooled {

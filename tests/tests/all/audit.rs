@@ -201,7 +201,7 @@ async fn an_erased_person_stays_erased_when_cluster_and_archive_are_restored_fro
     router.restart(READY_LIMIT).await?;
     says(&cluster, &format!("audit history {erased}"), 0, &["no records"]).await?;
     says(&cluster, &format!("audit prove {other} proof.json"), 0, &[]).await?;
-    let verify = format!("audit verify proof.json --public-key {}", archive.join("public-key").display());
+    let verify = format!("audit verify proof.json --public-key {}", restored.join("public-key").display());
     says(&cluster, &verify, 0, &["the proof is valid", &other.to_string(), "CLEAR"]).await?;
     says(&cluster, "audit verify", 1, &["erased records, but the log accounts for only 0"]).await?;
     cluster.passed()?;

@@ -6,6 +6,7 @@ mod authentication;
 mod backup;
 mod bad_input;
 mod bulks;
+mod calls;
 mod clocks;
 mod coverage;
 mod crates;

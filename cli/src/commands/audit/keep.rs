@@ -61,6 +61,18 @@ pub async fn close(caller: &Caller) -> Result<()> {
     show(caller, &client(caller)?.close_audit().await.map_err(explain).context("failed to close the audit log")?)
 }
 
+pub async fn index(caller: &Caller) -> Result<()> {
+    let built = client(caller)?.index_audit().await.map_err(explain).context("failed to index the archive")?;
+    if caller.output != Output::Text {
+        return output::json(&built);
+    }
+    output::line(format_args!(
+        "the index is up to date; added {} records in {} blocks",
+        thousands(built.records),
+        thousands(built.blocks)
+    ))
+}
+
 fn show(caller: &Caller, status: &AuditStatus) -> Result<()> {
     if caller.output != Output::Text {
         return output::json(status);

@@ -1,6 +1,8 @@
 //! `dnc audit`: the records of checks, changes and calls, and their proofs.
 
+mod evidence;
 mod keep;
+pub mod omissions;
 mod records;
 mod verify;
 mod witness;
@@ -24,6 +26,8 @@ enum Command {
     Status(Caller),
     /// Show all records for a phone number, oldest first.
     History(records::History),
+    /// Write the evidence for a phone number, such as for a demand letter: a printable page and a proof file.
+    Evidence(evidence::Evidence),
     /// Search records by time, call ID, verdict or kind.
     Search(records::Search),
     /// Write the proof of a record: one file that anyone can verify without a cluster.
@@ -38,10 +42,12 @@ enum Command {
     Policy(keep::Policy),
     /// Permanently erase the tenant's audit records for a phone number. All other proofs remain valid.
     Erase(keep::Erase),
+    /// Bring the archive's index by number up to date now, and rebuild damaged parts. Routers also index in the background.
+    Index(Caller),
     /// Close the audit log and stop recording.
     ///
     /// First remove audit.place from all routers. A router that still has an archive immediately reopens the log, or
-    /// opens a new one if its archive is empty.
+    /// opens a new one if its archive is empty or an older copy.
     Close(Caller),
     /// Run a witness, which co-signs the log's checkpoints as long as the log is append-only.
     Witness(witness::Witness),
@@ -53,6 +59,8 @@ pub async fn run(asked: AuditArgs) -> Result<ExitCode> {
         Command::Verify(asked) => return asked.run().await,
         Command::Status(caller) => keep::status(&caller).await,
         Command::History(asked) => asked.run().await,
+        Command::Evidence(asked) => asked.run().await,
+        Command::Index(caller) => keep::index(&caller).await,
         Command::Search(asked) => asked.run().await,
         Command::Prove(asked) => asked.run().await,
         Command::Export(asked) => asked.run().await,

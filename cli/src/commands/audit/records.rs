@@ -1,14 +1,13 @@
 //! Records: found, shown, proven, exported.
 
-use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::sync::{Mutex, PoisonError};
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, bail};
 use dnc_client::{Client, Error};
 use dnc_proto::v1::{AuditFilter, AuditRecord, Evidence, ExportAuditRequest, ProveRecordRequest, SearchAuditRequest};
 use serde_json::json;
 
+use super::omissions::Omissions;
 use crate::args::{Caller, Output};
 use crate::commands::encryption::Encryption;
 use crate::commands::pages::{PAGE, Pages};
@@ -102,29 +101,13 @@ pub struct Export {
     format: Option<String>,
     #[command(flatten)]
     filter: Filter,
+    /// Fail if records of the range have expired, were erased, fall into a gap or are not archived yet.
+    #[arg(long)]
+    strict: bool,
     #[command(flatten)]
     encryption: Encryption,
     #[command(flatten)]
     caller: Caller,
-}
-
-/// The reasons that a result may lack records. Each is printed when it is first seen.
-#[derive(Default)]
-struct Omissions(Mutex<BTreeSet<String>>);
-
-impl Omissions {
-    fn add(&self, omission: String) {
-        if self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(omission.clone()) {
-            output::note(omission);
-        }
-    }
-
-    /// All of them. With `strict`, fails if there are any.
-    fn finish(self, strict: bool) -> Result<BTreeSet<String>> {
-        let all = self.0.into_inner().unwrap_or_else(PoisonError::into_inner);
-        ensure!(!strict || all.is_empty(), "the result may be incomplete, and --strict is set");
-        Ok(all)
-    }
 }
 
 /// So many records behind a cursor, or all that are left, and the next cursor. A router ends a page after some seconds.
@@ -164,7 +147,7 @@ async fn history(client: &Client, filter: &AuditFilter, omissions: &Omissions) -
     Ok(found)
 }
 
-fn table(records: &[AuditRecord]) -> Result<()> {
+pub fn table(records: &[AuditRecord]) -> Result<()> {
     if records.is_empty() {
         return output::line("no records");
     }
@@ -296,6 +279,8 @@ impl Export {
             .await
             .map_err(explain)
             .context("failed to export the audit log")?;
-        self.encryption.create(self.file)?.receive(pieces, |piece| piece.chunk, self.caller.output).await
+        Omissions::default()
+            .receive(pieces, self.strict, || self.encryption.create(self.file), self.caller.output)
+            .await
     }
 }

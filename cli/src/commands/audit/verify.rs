@@ -1,5 +1,6 @@
 //! Verifies a proof or an archive. With a path, no cluster is asked.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -12,7 +13,7 @@ use dnc_proto::v1::AuditVerification;
 use jiff::Timestamp;
 use serde_json::json;
 
-use super::records::{list, what};
+use super::records::{list, table, what};
 use crate::args::{Caller, Output};
 use crate::commands::{client, explain, plain};
 use crate::output::{self, thousands};
@@ -108,20 +109,48 @@ impl Verify {
         if !self.since.is_empty() || self.open_with.is_some() || self.keys_place.is_some() {
             bail!("--since, --open-with and --keys-place apply only to an archive, not to a proof file");
         }
-        let proof = Proof::decode(file);
-        let proven = match proof.as_ref().map_err(|why| *why).and_then(|proof| proof.verify(key)) {
-            Ok(proven) => proven,
-            Err(why) => return self.broken(&why.to_string()),
-        };
-        let mut witnessed = Vec::new();
-        for witness in &self.witness {
-            let Some(time) = proven.checkpoint.witnessed_by(witness) else {
-                return self.broken(&format!("witness {} has not signed it", witness.name()));
+        let Some(proofs) = Proof::decode_all(file) else {
+            let proof = Proof::decode(file).map_err(|why| why.to_string());
+            return match proof.as_ref().map_err(Clone::clone).and_then(|proof| self.proven(proof, key)) {
+                Ok((proven, witnessed)) => self.show_proven(proven, witnessed).map(|()| ExitCode::SUCCESS),
+                Err(why) => self.broken(&why),
             };
+        };
+        let (mut records, mut tenants) = (Vec::new(), BTreeSet::new());
+        for (at, proof) in proofs.iter().enumerate() {
+            match self.proven(proof, key) {
+                Ok((Proven { record, context, outcome, place, block, .. }, _)) => {
+                    records.push(dnc_audit::shown(place, block.shelf.kind, &record, context, outcome));
+                    tenants.insert(block.shelf.tenant);
+                }
+                Err(why) => return self.broken(&format!("proof {} of {}: {why}", at + 1, proofs.len())),
+            }
+        }
+        if records.is_empty() {
+            bail!("the file has no records, so there is nothing to verify");
+        }
+        records.sort_by(|one, other| one.at.cmp(&other.at));
+        if self.caller.output != Output::Text {
+            return output::json(&json!({ "holds": true, "tenants": tenants, "records": records }))
+                .map(|()| ExitCode::SUCCESS);
+        }
+        let tenants = plain(&Vec::from_iter(tenants).join(", "));
+        output::line(format_args!("the proof is valid: {} records of the tenant {tenants}", records.len()))?;
+        table(&records).map(|()| ExitCode::SUCCESS)
+    }
+
+    /// What a proof shows and when each required witness signed it, or why it is not valid.
+    fn proven<'a>(&self, proof: &'a Proof, key: &PublicKey) -> Result<(Proven<'a>, Vec<String>), String> {
+        let (proven, mut witnessed) = (proof.verify(key).map_err(|why| why.to_string())?, Vec::new());
+        for witness in &self.witness {
+            let time = proven
+                .checkpoint
+                .witnessed_by(witness)
+                .ok_or_else(|| format!("witness {} has not signed it", witness.name()))?;
             let time = i64::try_from(time).ok().and_then(|time| Timestamp::from_second(time).ok());
             witnessed.push(format!("{} at {}", witness.name(), time.unwrap_or_default()));
         }
-        self.show_proven(proven, witnessed).map(|()| ExitCode::SUCCESS)
+        Ok((proven, witnessed))
     }
 
     fn broken(&self, why: &str) -> Result<ExitCode> {
@@ -177,7 +206,14 @@ impl Verify {
         }
         output::line(if found.intact { "the archive is intact" } else { "the archive is NOT intact" })?;
         let how = if found.opened { "decrypted" } else { "not decrypted" };
+        let keys = match found.keys_checked || found.opened {
+            true => "checked",
+            false => {
+                "NOT checked, because none were found; lost keys and incomplete erasures go unnoticed. Pass --keys-place"
+            }
+        };
         let counts = [
+            ("keys", keys.to_owned()),
             ("entries", thousands(found.entries)),
             (
                 "blocks",

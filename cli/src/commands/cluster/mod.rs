@@ -4,6 +4,7 @@
 //! node, [`recover`] is for shards that lost their majority, [`upgrade`] for new releases, [`debug`] for maintainers.
 
 mod act;
+mod clock;
 mod debug;
 mod join;
 mod recover;
@@ -144,6 +145,10 @@ enum Act {
     },
     /// Show which release each voter, node and router runs, and the remaining upgrade steps.
     Upgrade(upgrade::Upgrade),
+    /// Confirm the cluster's clock after a jump, or after a downtime of more than 1 day.
+    ///
+    /// Until then, no opt-out expires and no audit record is deleted. Audit records are kept for 7 more days.
+    ConfirmClock(clock::ConfirmClock),
     /// Write a support bundle: one file of diagnostics, without phone numbers.
     #[command(visible_alias = "support-bundle")]
     Debug(debug::Debug),
@@ -212,6 +217,7 @@ pub async fn run(asked: ClusterArgs) -> Result<ExitCode> {
         Act::Apply { start } => return act::apply(start).await,
         Act::Cancel { plan, waiting, caller } => act::cancel(plan.as_deref(), &waiting, &caller).await?,
         Act::History { waiting, caller } => return show::history(&waiting, &caller).await,
+        Act::ConfirmClock(asked) => return asked.run().await,
         Act::Upgrade(asked) => upgrade::run(asked).await?,
         Act::Debug(asked) => debug::run(asked).await?,
         Act::Why { what, caller } => show::why(&what, &caller).await?,

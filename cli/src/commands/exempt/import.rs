@@ -101,7 +101,7 @@ impl Import {
             GrantExemptionRequest { granted_by: self.granted_by.clone(), ground, ..GrantExemptionRequest::default() };
         refuse_encrypted(&self.file)?;
         if let Some(path) = &self.rejects {
-            rejects::check(path, std::slice::from_ref(&self.file))?;
+            rejects::prepare(path, std::slice::from_ref(&self.file))?;
         }
         let mut asked = ReadOptions::new(usual.clone(), self.replace.then(|| self.source.clone()), &Zoned::now());
         (asked.ignored, asked.mappings) = (self.ignore_column.clone(), self.column.clone());

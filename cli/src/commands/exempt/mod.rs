@@ -73,6 +73,15 @@ struct Grant {
     /// SHA-256 hash of the proof.
     #[arg(long, value_name = "HEX", default_value = "")]
     proof_sha256: String,
+    /// Consumer's name.
+    #[arg(long, value_name = "NAME", default_value = "")]
+    consumer_name: String,
+    /// Purpose of the consent, or the goods or services that were bought or asked about.
+    #[arg(long, value_name = "TEXT", default_value = "")]
+    purpose: String,
+    /// The request for consent as it was presented, or where a copy of it is stored.
+    #[arg(long, value_name = "TEXT", default_value = "")]
+    consent_request: String,
     /// Free-text notes.
     #[arg(long, value_name = "TEXT", default_value = "")]
     notes: String,
@@ -162,6 +171,9 @@ async fn grant(asked: Grant) -> Result<()> {
         expires_at: asked.expires_at,
         proof: asked.proof,
         proof_sha256: asked.proof_sha256,
+        consumer_name: asked.consumer_name,
+        purpose: asked.purpose,
+        consent_request: asked.consent_request,
         notes: asked.notes,
         granted_by: asked.granted_by,
         request_id: asked.request_id,

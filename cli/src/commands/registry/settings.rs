@@ -93,6 +93,15 @@ pub struct SettingFlags {
     /// lists.
     #[arg(long, value_name = "true|false", num_args = 1)]
     sync_adds: Option<bool>,
+    /// Subscription Account Number (SAN) under which lists are obtained, for the audit log.
+    #[arg(long, value_name = "TEXT")]
+    subscription_account: Option<String>,
+    /// Company that obtains the lists, for the audit log.
+    #[arg(long, value_name = "TEXT")]
+    accessed_by: Option<String>,
+    /// Campaigns that the lists are obtained for, for the audit log.
+    #[arg(long, value_name = "TEXT")]
+    campaign: Option<String>,
     /// Waive the registry's required coverage for these areas: 202, +44, tx or all. Numbers there can then be CLEAR
     /// without this registry. A waiver ends automatically when a list covers the area again.
     #[arg(long, value_name = "AREAS", value_delimiter = ',', requires = "because")]
@@ -171,6 +180,9 @@ impl SettingFlags {
             file_names: self.files.file_names,
             covers: self.files.covers,
             sync_adds: self.sync_adds,
+            subscription_account: self.subscription_account,
+            accessed_by: self.accessed_by,
+            campaign: self.campaign,
             waivers: None,
         })
     }

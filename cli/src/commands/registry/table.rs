@@ -72,6 +72,9 @@ pub fn whole(registry: &Registry) -> Result<()> {
         ("next sync", moment(registry.next_sync.as_ref())),
         ("last sync", registry.last_sync.as_ref().map_or_else(|| "-".into(), sync)),
         ("requests per second", number(settings.rate_limit)),
+        ("subscription account", text(&settings.subscription_account)),
+        ("accessed by", text(&settings.accessed_by)),
+        ("campaign", text(&settings.campaign)),
         ("waivers", plain(&waived(settings))),
     ];
     let rows: Vec<Vec<String>> = rows.into_iter().map(|(name, value)| vec![name.into(), value]).collect();

@@ -102,7 +102,7 @@ impl Bulk {
         send: impl AsyncFn(&Client, Option<&Fields>, &[Line], String) -> Result<Vec<SuppressionResult>, Error>,
     ) -> Result<ExitCode> {
         if let Some(path) = &self.rejects {
-            rejects::check(path, &[file.to_owned()])?;
+            rejects::prepare(path, &[file.to_owned()])?;
         }
         if self.dry_run {
             let survey = lines::check(file, options, fields.as_mut(), self.partial, self.rejects.clone())?;

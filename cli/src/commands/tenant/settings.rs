@@ -36,6 +36,9 @@ pub struct SettingFlags {
     /// Apply a source's exemptions only if it was imported in the last DAYS days. 0 removes the limit. Repeatable.
     #[arg(long, value_name = "SOURCE=DAYS", value_parser = source_age)]
     exemption_max_age: Vec<(String, u32)>,
+    /// The company's legal name. Reports show it, and it is the seller of reported calls that name none.
+    #[arg(long, value_name = "NAME")]
+    company_name: Option<String>,
     /// Suspend the tenant: its checks are rejected, and its keys can only record opt-outs, revocations and calls.
     #[arg(long, value_name = "REASON", value_parser = NonEmptyStringValueParser::new())]
     suspend: Option<String>,
@@ -60,6 +63,7 @@ impl SettingFlags {
             exemption_max_age_days: self.exemption_max_age.into_iter().collect(),
             suspended: self.suspend.or(self.resume.then(String::new)),
             require_tenant: self.require_tenant,
+            company_name: self.company_name,
             ..TenantSettingsPatch::default()
         }
     }
@@ -80,6 +84,7 @@ pub fn show(settings: &TenantSettings, how: Output) -> Result<()> {
     let rollout: Vec<_> = settings.rollout.iter().map(|(registry, stage)| format!("{registry}={stage}")).collect();
     let mut rows = vec![
         ("tenant", settings.tenant.clone()),
+        ("company name", settings.company_name.clone()),
         ("edition", settings.edition.to_string()),
         ("subscriptions", holds(settings.holds.as_ref())),
         ("declines", settings.declines.join(", ")),

@@ -31,7 +31,7 @@ impl Catalog {
     }
 
     /// The tenant that a change is about, asked before it is applied.
-    fn tenant_of(&self, change: &Change) -> Option<TenantId> {
+    pub(super) fn tenant_of(&self, change: &Change) -> Option<TenantId> {
         let owner = |registry: &RegistryId| self.registries.get(registry)?.owner;
         match change {
             Change::CreateRegistry(new) => new.owner,

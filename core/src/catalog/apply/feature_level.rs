@@ -50,7 +50,7 @@ impl Catalog {
     }
 
     /// Refuses what waits for a level that the cluster does not have yet.
-    pub(super) fn check_level(&self, needed: u32) -> Result<(), Refusal> {
+    pub(in crate::catalog) fn check_level(&self, needed: u32) -> Result<(), Refusal> {
         if self.level < needed { Err(Refusal::LevelTooLow { now: self.level, needed }) } else { Ok(()) }
     }
 

@@ -17,6 +17,7 @@ mod versions;
 
 use std::collections::BTreeMap;
 
+use super::history::ViewParts;
 use super::{Catalog, Change, Decision, Refusal};
 use crate::codec::{self, CodecError};
 use crate::ids::TenantId;
@@ -43,7 +44,19 @@ impl Catalog {
     /// Applies one change. A refused one, or one that says what is the case already, leaves the revision as it is.
     pub fn apply(&mut self, change: Change) -> Decision {
         let (by, change) = change.bare();
-        self.apply_recorded(by, change)
+        if self.level < TENANT_ISOLATION || !change.is_recorded() {
+            return self.apply_recorded(by, change);
+        }
+        let (revision, tenant, at_ms) = (self.view_revision, self.tenant_of(&change), by.as_ref().map(|by| by.at_ms));
+        let is_restore = matches!(change, Change::BeginRestore { .. } | Change::FinishRestore(_));
+        let before = at_ms.filter(|_| !is_restore).map(|at_ms| (ViewParts::of(self), at_ms));
+        let decision = self.apply_recorded(by, change);
+        match before {
+            _ if self.view_revision == revision => {}
+            Some((before, at_ms)) => self.remember(&before, tenant, at_ms),
+            None => self.history.restart(at_ms),
+        }
+        decision
     }
 
     fn apply_bare(&mut self, change: Change) -> Decision {
@@ -114,6 +127,7 @@ impl Catalog {
                 self.patch_tenant(crate::feed::LEVEL, patch)
             }
             Change::PatchTenant(patch) => self.patch_tenant(TENANT_ISOLATION, *patch),
+            Change::ObserveClock { now_ms, confirm } => self.observe_clock(now_ms, confirm),
             Change::SetWebhook { tenant, name, webhook } => self.set_webhook(tenant, name, *webhook),
             Change::RemoveWebhook { tenant, name } => self.remove_webhook(tenant, &name),
         };
@@ -157,7 +171,7 @@ impl Catalog {
 
 /// A cluster of two shards, each three times, without nodes.
 #[cfg(test)]
-fn founded() -> Catalog {
+pub(super) fn founded() -> Catalog {
     let mut catalog = Catalog::default();
     catalog.apply(Change::Found(crate::catalog::Founding {
         cluster: 1,

@@ -129,6 +129,8 @@ impl Catalog {
         (self.tenants, self.registries, self.rules) = (tenants, registries, rules);
         self.next = NextIds { node: self.next.node, ..next };
         self.restored = Some(restored);
+        // The new cluster's clock may have been wrong from its start.
+        self.clock = Default::default();
         self.bump_view();
         self.done()
     }

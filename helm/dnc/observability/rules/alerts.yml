@@ -186,6 +186,14 @@ groups:
           summary: a machine's clock is wrong
           description: "A clock of the {{ $labels.of }} is off by {{ $value | humanizeDuration }}."
           runbook_url: docs/runbooks/DncClockWrong.md
+      - alert: DncClockJumped
+        expr: max by (namespace) (dnc_clock_jump_seconds) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: a clock jump waits for confirmation
+          description: "The cluster's time is {{ $value | humanizeDuration }} ahead of the last trusted time. Opt-outs and audit records do not expire."
+          runbook_url: docs/runbooks/DncClockJumped.md
       - alert: DncCertificateEnds
         # Those that the cluster issues are renewed later than that, by themselves.
         expr: >-

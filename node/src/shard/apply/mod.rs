@@ -69,7 +69,7 @@ impl Shard {
         let rules = if matches!(command, ShardCommand::Level5(_)) { Rules::Level5 } else { rules };
         let (by, command) = command.bare();
         self.feeds_may_grow.fetch_or(by.is_some() || matches!(command, ShardCommand::Publish(_)), Ordering::Relaxed);
-        *self.attribution.lock() = by;
+        *self.attribution.lock() = (by, rules);
         match self.try_to_execute(command, rules, tx) {
             Ok(reply) => Ok(reply),
             Err(Stop::Refused(why)) => Ok(ShardReply::Refused(why)),

@@ -1,9 +1,15 @@
-//! Whose clock is wrong, and by how much. Pure.
+//! Whose clock is wrong and by how much, and jumps of the cluster's clock.
 
 use dnc_clock::compare::{ClockComparison, ClockOffset, TOLERANCE_MS};
+use dnc_cluster::decide;
+use dnc_core::catalog::{Catalog, Change};
+use dnc_core::failure::Invalid;
 use dnc_proto::internal::{Router, VotersResponse};
+use dnc_proto::v1;
+use jiff::civil::Date;
 
 use super::health::{Problem, Severity};
+use super::{Error, Operators};
 
 /// The processes whose clocks are off; what the voters say of other routers is up to a minute old.
 pub fn problems(compared: Option<&ClockComparison>, voters: Option<&VotersResponse>) -> Vec<Problem> {
@@ -23,6 +29,41 @@ pub fn problems(compared: Option<&ClockComparison>, voters: Option<&VotersRespon
         );
     }
     clocks.into_iter().filter(|(_, off)| off.is_off()).map(|(whose, off)| problem(&whose, off)).collect()
+}
+
+/// A clock jump that waits for confirmation.
+pub fn jump(catalog: &Catalog, now_ms: u64) -> Option<Problem> {
+    let [trusted, now] = [catalog.clock_jump_from(now_ms)?, now_ms].map(|ms| dnc_clock::time(ms / 1_000 * 1_000));
+    Some(Problem {
+        severity: Severity::Notice,
+        what: format!(
+            "the cluster's clock jumped from {trusted} to {now}, or the cluster was down that long; opt-outs and audit records do not expire"
+        ),
+        advice: "if the clock is wrong, correct it; otherwise run `dnc cluster confirm-clock` with today's date".into(),
+    })
+}
+
+impl Operators {
+    /// Accepts the cluster's time after a jump, if it agrees with the operator's date.
+    pub async fn confirm_clock(&self, request: v1::ConfirmClockRequest) -> Result<v1::ConfirmedClock, Error> {
+        let date: Date =
+            request.date.parse().map_err(|_| Invalid::new("date", "must be a date in YYYY-MM-DD format"))?;
+        let now = dnc_clock::now();
+        if (now.today - date).get_days().abs() > 1 {
+            return Err(Invalid::new(
+                "date",
+                format!("the cluster's clock shows {}; correct the clocks of its machines", now.today),
+            )
+            .into());
+        }
+        let change = Change::ObserveClock { now_ms: now.ms, confirm: true };
+        let (_, known) = decide::propose(&self.cluster, &change, decide::deadline()).await?;
+        let grace_until = Some(known.catalog.clock.grace_until_ms).filter(|until| *until > now.ms);
+        Ok(v1::ConfirmedClock {
+            now: dnc_clock::time(now.ms),
+            grace_until: grace_until.map(dnc_clock::time).unwrap_or_default(),
+        })
+    }
 }
 
 fn problem(whose: &str, off: ClockOffset) -> Problem {

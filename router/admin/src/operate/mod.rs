@@ -145,6 +145,7 @@ impl Operators {
             clock::process().compare(&dnc_cluster::node_clocks(&asked.nodes)).as_ref(),
             voters.as_ref().ok(),
         ));
+        others.extend(clocks::jump(&asked.known.catalog, now_ms()));
         v1::ClusterStatus { members, ..overview::status(&asked.picture(), others, now_ms()) }
     }
 

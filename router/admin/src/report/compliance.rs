@@ -61,6 +61,7 @@ impl Reports {
                 })
                 .collect(),
             audit: None,
+            company_name: String::new(),
         })
     }
 }

@@ -82,6 +82,7 @@ fn has_own_options(asked: &TenantSettingsPatch) -> bool {
     let names = [&asked.add_brands, &asked.remove_brands, &asked.add_campaigns, &asked.remove_campaigns];
     names.iter().any(|names| !names.is_empty())
         || asked.opt_outs_across_campaigns.is_some()
+        || asked.company_name.is_some()
         || !asked.exemption_max_age_days.is_empty()
 }
 
@@ -113,6 +114,10 @@ fn options(
     options.opt_outs_across_campaigns = asked.opt_outs_across_campaigns.unwrap_or(options.opt_outs_across_campaigns);
     for (name, days) in &asked.exemption_max_age_days {
         limit_source(&mut options, name, *days, today)?;
+    }
+    if let Some(name) = &asked.company_name {
+        Invalid::limit("company_name", name, MAX_ID_BYTES)?;
+        name.trim().clone_into(&mut options.company_name);
     }
     if let Some(reason) = &asked.suspended {
         Invalid::limit("suspended", reason, MAX_ID_BYTES)?;

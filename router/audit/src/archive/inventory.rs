@@ -11,7 +11,7 @@ use jiff::civil::Date;
 use jiff::tz::Offset;
 
 use super::name::{BlockName, tag};
-use super::{Log, Scope};
+use super::{Log, Omissions, Scope};
 use crate::Error;
 
 /// Entry bundles that are read at a time.
@@ -22,14 +22,26 @@ const AT_ONCE: usize = 16;
 pub struct Inventory {
     /// The start of each entry's hash.
     tags: Vec<u64>,
-    /// The index and kind of each block, by tenant and day.
-    blocks: HashMap<String, BTreeMap<Date, Vec<(u64, Kind)>>>,
+    /// By tenant and day.
+    blocks: HashMap<String, BTreeMap<Date, Vec<BlockInfo>>>,
+    /// The cluster that opened the log last.
+    cluster: String,
+    /// The index of the last expiry or erasure.
+    last_removal: u64,
     /// The index of a shelf's last expiry, which covers the blocks before it.
     expired: HashMap<Shelf, u64>,
     /// The number of erased records, by block index.
     erased: HashMap<u64, u64>,
     /// Each gap, with the latest time that it can cover.
     gaps: Vec<(Gap, Timestamp)>,
+}
+
+/// A block of a known tenant and day.
+#[derive(Clone, Copy, Debug)]
+pub struct BlockInfo {
+    pub index: u64,
+    pub records: u32,
+    kind: Kind,
 }
 
 // === impl Inventory ===
@@ -64,33 +76,89 @@ impl Inventory {
         match entry.says {
             Statement::Block(block) => {
                 let Shelf { tenant, day, kind } = block.shelf;
-                self.blocks.entry(tenant).or_default().entry(day).or_default().push((index, kind));
+                let info = BlockInfo { index, records: u32::try_from(block.records).unwrap_or(u32::MAX), kind };
+                self.blocks.entry(tenant).or_default().entry(day).or_default().push(info);
             }
             Statement::Expired(shelf) => {
                 self.expired.insert(shelf, index);
+                self.last_removal = index;
             }
             Statement::Erased { block, records, .. } => {
                 let erased = self.erased.entry(block).or_default();
                 *erased = records.max(*erased);
+                self.last_removal = index;
             }
             Statement::Gap(gap) => {
                 let until = gap.until.unwrap_or(entry.at).max(gap.from);
                 self.gaps.push((gap, until));
             }
             Statement::Resumed { run } => self.gaps.retain(|(gap, _)| gap.cause != Cause::Silent || gap.run != run),
-            Statement::Opened { .. } | Statement::Other => {}
+            Statement::Opened { cluster } => self.cluster = cluster,
+            Statement::Other => {}
         }
     }
 
-    /// The blocks of one day of a scope among the first `size` entries, in the order of the log.
-    pub fn blocks(&self, scope: &Scope, day: Date, size: u64) -> Vec<BlockName> {
-        let first = if day == *scope.days.start() { scope.from_index } else { 0 };
-        let all = self.blocks.get(&scope.tenant).and_then(|days| days.get(&day)).into_iter().flatten();
-        all.filter(|(index, kind)| (first..size).contains(index) && scope.kind.is_none_or(|wanted| wanted == *kind))
-            .map(|&(index, kind)| {
-                BlockName::tagged(Shelf { tenant: scope.tenant.clone(), day, kind }, index, self.tags[index as usize])
-            })
+    /// The cluster that opened the log last.
+    pub fn cluster(&self) -> &str {
+        &self.cluster
+    }
+
+    /// Each tenant, with a value that changes whenever its blocks may have.
+    pub fn tenants(&self) -> Vec<(String, u64)> {
+        let last =
+            |days: &BTreeMap<Date, Vec<BlockInfo>>| days.values().filter_map(|day| Some(day.last()?.index)).max();
+        self.blocks
+            .iter()
+            .map(|(tenant, days)| (tenant.clone(), last(days).unwrap_or(0).max(self.last_removal)))
             .collect()
+    }
+
+    /// The start of an entry's hash.
+    pub fn tag(&self, index: u64) -> Option<u64> {
+        self.tags.get(index as usize).copied()
+    }
+
+    /// The blocks of one day of a scope among the first `size` entries, in the order of the log.
+    pub fn blocks<'a>(&'a self, scope: &'a Scope, day: Date, size: u64) -> impl Iterator<Item = BlockInfo> + 'a {
+        let first = if day == *scope.days.start() { scope.from_index } else { 0 };
+        let all = self.blocks.get(&scope.tenant).and_then(|days| days.get(&day)).into_iter().flatten().copied();
+        all.filter(move |block| {
+            (first..size).contains(&block.index) && scope.kind.is_none_or(|kind| kind == block.kind)
+        })
+    }
+
+    /// The same without the blocks that have expired.
+    pub fn unexpired(&self, scope: &Scope, day: Date, size: u64) -> Vec<BlockInfo> {
+        let expiries = Kind::ALL.map(|kind| self.expired.get(&Shelf { tenant: scope.tenant.clone(), day, kind }));
+        let lasts = |block: &BlockInfo| expiries[block.kind as usize].is_none_or(|expiry| block.index > *expiry);
+        self.blocks(scope, day, size).filter(lasts).collect()
+    }
+
+    pub fn name(&self, tenant: &str, day: Date, block: BlockInfo) -> BlockName {
+        let shelf = Shelf { tenant: tenant.into(), day, kind: block.kind };
+        BlockName::tagged(shelf, block.index, self.tags[block.index as usize])
+    }
+
+    /// The count of records on each day of a scope.
+    pub fn records(&self, scope: &Scope) -> Vec<(Date, u64)> {
+        let count = |day| self.blocks(scope, day, u64::MAX).map(|block| u64::from(block.records)).sum();
+        self.days(scope).into_iter().map(|day| (day, count(day))).collect()
+    }
+
+    /// What a scope lacks for a reason that the log records.
+    pub fn omissions(&self, scope: &Scope, size: u64) -> Omissions {
+        let mut omissions = Omissions { gaps: self.gaps(scope), ..Omissions::default() };
+        for day in self.days(scope) {
+            let expiries = Kind::ALL.map(|kind| self.expired.get(&Shelf { tenant: scope.tenant.clone(), day, kind }));
+            for block in self.blocks(scope, day, size) {
+                if expiries[block.kind as usize].is_some_and(|expiry| block.index < *expiry) {
+                    omissions.expired.insert((day, block.kind));
+                } else {
+                    omissions.erased_records += self.erased(block.index);
+                }
+            }
+        }
+        omissions
     }
 
     /// The days of a scope that have blocks.
@@ -105,12 +173,12 @@ impl Inventory {
     }
 
     /// How many records of a block are erased.
-    pub fn erased(&self, name: &BlockName) -> u64 {
-        self.erased.get(&name.index).copied().unwrap_or_default()
+    pub fn erased(&self, block: u64) -> u64 {
+        self.erased.get(&block).copied().unwrap_or_default()
     }
 
     /// The gaps that overlap the days of a scope.
-    pub fn gaps(&self, scope: &Scope) -> Vec<Gap> {
+    fn gaps(&self, scope: &Scope) -> Vec<Gap> {
         let day = |time| Offset::UTC.to_datetime(time).date();
         let (first, last) = (*scope.days.start(), *scope.days.end());
         let within = self.gaps.iter().filter(|(gap, until)| day(gap.from) <= last && day(*until) >= first);

@@ -3,6 +3,7 @@
 //! A key is replaced by writing its next generation, which only one router can do, and deleting the one before.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use dnc_keyring::Keyring;
 use dnc_proof::block::Key;
@@ -33,17 +34,40 @@ pub struct Keys {
 impl Keys {
     /// The key that signs the log, if there is one.
     pub async fn signing(&self) -> Result<Option<SigningKey>, Error> {
-        let Some(stored) = self.read(SIGNING).await? else { return Ok(None) };
+        self.read(SIGNING).await?.map(|stored| self.signing_key(SIGNING, &stored)).transpose()
+    }
+
+    /// Creates the key of the first log, unless another router has just done so.
+    pub async fn create_signing(&self) -> Result<SigningKey, Error> {
+        self.signing_key(SIGNING, &self.create_seed(SIGNING).await?)
+    }
+
+    /// Replaces the key that signs, once `prepare` has succeeded with the new one. All routers that name the same `occasion` get the same
+    /// key.
+    pub async fn replace_signing<F: Future<Output = Result<(), Error>>>(
+        &self,
+        occasion: &str,
+        prepare: impl FnOnce(Arc<SigningKey>) -> F,
+    ) -> Result<SigningKey, Error> {
+        let path = format!("{SIGNING}-{occasion}");
+        let stored = self.create_seed(&path).await?;
+        prepare(Arc::new(self.signing_key(&path, &stored)?)).await?;
+        self.place.write(SIGNING, self.seal(SIGNING, &stored)).await?;
+        self.signing_key(&path, &stored)
+    }
+
+    /// A random seed and log name, or those that the file has already.
+    async fn create_seed(&self, path: &str) -> Result<Vec<u8>, Error> {
+        let origin = format!("dnc/{:032x}", rand::random::<u128>());
+        self.create(path, &[&rand::random::<[u8; 32]>(), origin.as_bytes()].concat()).await?;
+        self.read(path).await?.ok_or_else(|| Error::missing(self.place.name(path)))
+    }
+
+    fn signing_key(&self, path: &str, stored: &[u8]) -> Result<SigningKey, Error> {
         let key = stored
             .split_first_chunk()
             .and_then(|(seed, origin)| SigningKey::new(std::str::from_utf8(origin).ok()?, Role::Log, seed).ok());
-        key.map(Some).ok_or_else(|| self.damaged(SIGNING, "it does not contain a valid key"))
-    }
-
-    /// Makes one for a log of this name, unless another router has just done so.
-    pub async fn create_signing(&self, origin: &str) -> Result<SigningKey, Error> {
-        self.create(SIGNING, &[&rand::random::<[u8; 32]>(), origin.as_bytes()].concat()).await?;
-        self.signing().await?.ok_or_else(|| Error::missing(self.place.name(SIGNING)))
+        key.ok_or_else(|| self.damaged(path, "it does not contain a valid key"))
     }
 
     /// The blocks of a day that have keys, with the generations of these, ascending.
@@ -81,14 +105,18 @@ impl Keys {
         self.sealed(path, &self.place.require(path).await?).map(drop)
     }
 
-    async fn create(&self, path: &str, key: &[u8]) -> Result<bool, Error> {
+    pub(super) async fn create(&self, path: &str, key: &[u8]) -> Result<bool, Error> {
+        self.place.create(path, self.seal(path, key)).await
+    }
+
+    fn seal(&self, path: &str, key: &[u8]) -> Vec<u8> {
         let sealed = self.ring.seal(&named(path), key).expect("an archive has a key file");
         let mut file = [MAGIC, &sealed.key.0, &sealed.nonce, &sealed.ciphertext].concat();
         file.extend(merkle::sha256(&file));
-        self.place.create(path, file).await
+        file
     }
 
-    async fn read(&self, path: &str) -> Result<Option<Vec<u8>>, Error> {
+    pub(super) async fn read(&self, path: &str) -> Result<Option<Vec<u8>>, Error> {
         let Some(file) = self.place.read(path).await? else { return Ok(None) };
         let (name, nonce, ciphertext) = self.sealed(path, &file)?;
         match self.ring.open(&named(path), nonce, ciphertext) {
@@ -98,7 +126,7 @@ impl Keys {
         }
     }
 
-    fn sealed<'a>(&self, path: &str, file: &'a [u8]) -> Result<(u32, [u8; 12], &'a [u8]), Error> {
+    pub(super) fn sealed<'a>(&self, path: &str, file: &'a [u8]) -> Result<(u32, [u8; 12], &'a [u8]), Error> {
         let parts = || {
             let (body, sum): (_, &Hash) = file.split_last_chunk()?;
             let (name, rest) =

@@ -6,8 +6,10 @@
 //! | `witnessed` | the newest checkpoint that witnesses have signed |
 //! | `public-key`, `cluster` | what verifies the log, and the id of the cluster that adds to it |
 //! | `blocks/<tenant>/<day>/` | blocks, which never change ([`name`]) |
+//! | `index/<tenant>/` | the [`index`] by number |
 //! | `keys/`, or a place of their own | what opens them ([`keys`]) |
 
+pub mod index;
 mod inventory;
 pub mod keys;
 pub mod log;
@@ -25,7 +27,7 @@ use dnc_proof::block::Block;
 use dnc_remote::SyncOptions;
 use jiff::civil::Date;
 
-pub use self::inventory::Inventory;
+pub use self::inventory::{BlockInfo, Inventory};
 use self::keys::Keys;
 pub use self::log::Log;
 use self::name::{BLOCKS, BlockName, day_folder};

@@ -25,7 +25,7 @@ pub struct BlockName {
 }
 
 /// Names a record: the index of its block, and its place there.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub struct RecordId(pub u64, pub usize);
 
 /// The folder of a tenant's day, among blocks and among keys.

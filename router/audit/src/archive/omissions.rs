@@ -14,6 +14,8 @@ pub struct Omissions {
     pub erased_records: u64,
     /// Recorded gaps that overlap the days of the scope.
     pub gaps: Vec<Gap>,
+    /// Whether some records are not archived yet.
+    pub behind: bool,
 }
 
 // === impl Omissions ===
@@ -23,6 +25,7 @@ impl Omissions {
     pub fn merge(&mut self, other: &Omissions) {
         self.expired.extend(&other.expired);
         self.erased_records += other.erased_records;
+        self.behind |= other.behind;
         for gap in &other.gaps {
             if !self.gaps.contains(gap) {
                 self.gaps.push(gap.clone());
@@ -33,6 +36,9 @@ impl Omissions {
     /// One note for each kind of omission.
     pub fn notes(&self) -> Vec<String> {
         let mut notes = Vec::new();
+        if self.behind {
+            notes.push("some records are not archived yet and are not included; see `dnc audit status`".into());
+        }
         if let (Some((first, _)), Some((last, _))) = (self.expired.first(), self.expired.last()) {
             let days = if first == last { format!("of {first}") } else { format!("from {first} to {last}") };
             notes.push(format!("some records {days} were deleted at the end of their retention period"));

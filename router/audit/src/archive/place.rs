@@ -2,17 +2,19 @@
 
 use std::fs::{DirBuilder, File};
 use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::DirBuilderExt;
+use std::ops::Range;
+use std::os::unix::fs::{DirBuilderExt, FileExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_core::failure::Invalid;
 use dnc_remote::{Location, SyncOptions, lockable_bucket, object_storage_cause};
-use opendal::Operator;
+use dnc_retry::RetryPolicy;
 use opendal::options::WriteOptions;
+use opendal::{Metadata, Operator};
 use tokio::sync::Semaphore;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::Error;
 
@@ -20,6 +22,9 @@ use crate::Error;
 const LIMIT: Duration = Duration::from_secs(30);
 /// Threads that a folder holds at most: one that hangs must leave others to the router.
 const THREADS: usize = 16;
+const CONFLICTS: RetryPolicy = RetryPolicy::jittered(Duration::from_millis(50), Duration::from_secs(2));
+/// Written to a bucket to see whether it gets a version.
+const PROBE: &str = "_probe";
 /// Files of a folder are written in here first.
 const WRITING: &str = ".writing";
 /// What is older than this there was left by a router that died.
@@ -76,6 +81,33 @@ impl Place {
     pub async fn read(&self, path: &str) -> Result<Option<Vec<u8>>, Error> {
         let in_bucket = async |bucket: Operator, path: String| Ok(bucket.read(&path).await?.to_vec());
         self.work("read", path, |_, path| std::fs::read(path), in_bucket).await
+    }
+
+    /// A part of a file, if the file is there.
+    pub async fn read_range(&self, path: &str, range: Range<u64>) -> Result<Option<Vec<u8>>, Error> {
+        let (start, length) = (range.start, (range.end - range.start) as usize);
+        let in_folder = move |_: &Path, path: &Path| {
+            let mut bytes = vec![0; length];
+            File::open(path)?.read_exact_at(&mut bytes, start).map(|()| bytes)
+        };
+        let in_bucket = async |bucket: Operator, path: String| Ok(bucket.read_with(&path).range(range).await?.to_vec());
+        self.work("read", path, in_folder, in_bucket).await
+    }
+
+    /// Whether a deleted file would stay as an old version: in a bucket with versioning or object lock, or one that had them when
+    /// `path` was written.
+    pub async fn keeps_versions(&self, path: &str) -> Result<bool, Error> {
+        let probe = self.name(PROBE);
+        let in_bucket = async |bucket: Operator, path: String| {
+            let is_versioned = |file: Metadata| file.version().is_some_and(|version| version != "null");
+            match bucket.stat(&path).await {
+                Ok(file) if is_versioned(file.clone()) => return Ok(true),
+                Err(why) if why.kind() != opendal::ErrorKind::NotFound => return Err(why),
+                _ => {}
+            }
+            Ok(is_versioned(bucket.write(&probe, "versioning probe\n").await?))
+        };
+        Ok(self.work("inspect", path, |_, _| Ok(false), in_bucket).await?.unwrap_or(false))
     }
 
     /// A file that must be there.
@@ -143,9 +175,14 @@ impl Place {
         let copy = bytes.to_bytes();
         let in_bucket = async |bucket: Operator, path: String| {
             let options = WriteOptions { if_not_exists: !replaces, ..WriteOptions::default() };
-            match bucket.write_options(&path, bytes, options).await {
-                Err(why) if why.kind() == opendal::ErrorKind::ConditionNotMatch => Ok(false),
-                written => written.map(|_| true),
+            let mut backoff = CONFLICTS.backoff();
+            loop {
+                match bucket.write_options(&path, bytes.clone(), options.clone()).await {
+                    Err(why) if why.kind() == opendal::ErrorKind::ConditionNotMatch => return Ok(false),
+                    // S3's 409: another write of this file is in flight, and may yet fail. The time limit ends the retries.
+                    Err(why) if why.kind() == opendal::ErrorKind::Conflict => sleep(backoff.next_delay()).await,
+                    written => return written.map(|_| true),
+                }
             }
         };
         let written = self.work("write", path, move |root, path| put(root, path, &copy, replaces), in_bucket).await?;
@@ -215,4 +252,56 @@ fn make(root: &Path, folder: &Path) -> io::Result<()> {
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    /// A bucket on a server that gives these responses in turn.
+    async fn bucket(responses: &'static [&'static str]) -> Place {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let s3_endpoint = format!("http://{}", listener.local_addr().expect("bound"));
+        tokio::spawn(async move {
+            for response in responses {
+                let (mut socket, mut line) = (BufReader::new(listener.accept().await?.0), String::new());
+                while socket.read_line(&mut line).await? > 2 {}
+                let body = if *response == "409 Conflict" {
+                    "<Error><Code>ConditionalRequestConflict</Code></Error>"
+                } else {
+                    ""
+                };
+                let text =
+                    format!("HTTP/1.1 {response}\r\ncontent-length: {}\r\nconnection: close\r\n\r\n{body}", body.len());
+                socket.write_all(text.as_bytes()).await?;
+                tokio::io::copy(&mut socket, &mut tokio::io::sink()).await?;
+            }
+            io::Result::Ok(())
+        });
+        let (location, options) =
+            (Location::parse("s3://audit/a").expect("a URL"), SyncOptions { s3_endpoint, ..Default::default() });
+        let bucket = dnc_remote::bucket(&location, Some("id:secret"), &options, &dnc_remote::RateLimit::new(u16::MAX));
+        Place { store: Store::Bucket(bucket.expect("a bucket")), prefix: "".into() }
+    }
+
+    #[tokio::test]
+    async fn a_conditional_write_is_retried_after_a_conflict() {
+        let written = bucket(&["409 Conflict", "409 Conflict", "200 OK"]).await.create("file", vec![1]).await;
+        assert!(written.expect("written"));
+    }
+
+    #[tokio::test]
+    async fn a_bucket_that_has_or_had_versioning_is_detected() {
+        for (responses, keeps) in [
+            (&["200 OK", "200 OK"][..], false),
+            (&["200 OK\r\nx-amz-version-id: null", "200 OK\r\nx-amz-version-id: null"], false),
+            (&["200 OK", "200 OK\r\nx-amz-version-id: 3"], true),
+            (&["200 OK\r\nx-amz-version-id: 3"], true),
+        ] {
+            assert_eq!(bucket(responses).await.keeps_versions("key").await.expect("inspected"), keeps, "{responses:?}");
+        }
+    }
 }

@@ -1,6 +1,6 @@
 //! Goes through the blocks of one tenant, day by day and in the order of the log, and reads some ahead.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
@@ -46,8 +46,8 @@ pub struct Walk {
     log: Arc<Log>,
     scope: Scope,
     omissions: Omissions,
-    /// The days that have a folder. The others need no listing.
-    stored_days: BTreeSet<Date>,
+    /// The blocks that the index shows to lack the number, ascending.
+    skipped: Vec<u64>,
     days: VecDeque<Date>,
     listed: VecDeque<(BlockName, u32)>,
     reading: FuturesOrdered<BoxFuture<'static, Attempt>>,
@@ -67,15 +67,22 @@ impl Scope {
 impl Walk {
     /// Starts at the first block that the log has in the scope.
     pub async fn new(archiver: &Arc<Archiver>, log: &Arc<Log>, scope: Scope) -> Result<Walk, Error> {
-        let stored_days = archiver.archive.days(&scope.tenant).await?;
-        let inventory = archiver.inventory(log).await?;
+        let (days, omissions) = {
+            let inventory = archiver.inventory(log).await?;
+            (inventory.days(&scope).into(), inventory.omissions(&scope, log.size()))
+        };
+        let skipped = match scope.number {
+            Some(number) => archiver.blocks_without(log, &scope, number).await?,
+            None => Vec::new(),
+        };
+        let (archiver, log) = (Arc::clone(archiver), Arc::clone(log));
         Ok(Walk {
-            archiver: Arc::clone(archiver),
-            log: Arc::clone(log),
-            days: inventory.days(&scope).into(),
-            omissions: Omissions { gaps: inventory.gaps(&scope), ..Omissions::default() },
+            archiver,
+            log,
+            days,
+            omissions,
             scope,
-            stored_days,
+            skipped,
             listed: VecDeque::new(),
             reading: FuturesOrdered::new(),
         })
@@ -94,7 +101,7 @@ impl Walk {
         }
     }
 
-    /// What the walk could not return. Complete once `next` has returned `None`.
+    /// What the walk could not return. Only blocks that expire during the walk are added later.
     pub fn omissions(&self) -> &Omissions {
         &self.omissions
     }
@@ -127,24 +134,20 @@ impl Walk {
 
     /// Queues the blocks that the log has for a day. An expired block is still read until it is deleted.
     async fn list(&mut self, day: Date) -> Result<(), Error> {
-        let keys = match self.stored_days.contains(&day) {
-            true => self.archiver.archive.keys.of_day(&self.scope.tenant, day).await?,
-            false => BTreeMap::new(),
-        };
-        let (inventory, mut keyless) = (self.archiver.inventory(&self.log).await?, Vec::new());
-        for name in inventory.blocks(&self.scope, day, self.log.size()) {
-            self.omissions.erased_records += inventory.erased(&name);
+        let (inventory, Scope { tenant, .. }) = (self.archiver.inventory(&self.log).await?, &self.scope);
+        let blocks = inventory.blocks(&self.scope, day, self.log.size());
+        let blocks = blocks.filter(|block| self.skipped.binary_search(&block.index).is_err());
+        let names: Vec<BlockName> = blocks.map(|block| inventory.name(tenant, day, block)).collect();
+        drop(inventory);
+        if names.is_empty() {
+            return Ok(());
+        }
+        let keys = self.archiver.archive.keys.of_day(tenant, day).await?;
+        for name in names {
             match keys.get(&name).and_then(|generations| generations.last()) {
                 Some(generation) => self.listed.push_back((name, *generation)),
-                None if inventory.has_expired(&name) => {
-                    self.omissions.expired.insert((day, name.shelf.kind));
-                }
-                None => keyless.push(name),
+                None => self.omit(&name, Error::damaged(name.path(), "its key is missing")).await?,
             }
-        }
-        drop(inventory);
-        for name in keyless {
-            self.omit(&name, Error::damaged(name.path(), "its key is missing")).await?;
         }
         Ok(())
     }

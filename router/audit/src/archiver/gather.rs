@@ -23,6 +23,8 @@ use crate::{Error, words};
 
 /// A block is full with so many records. It takes all of the batch that fills it.
 pub const FULL: usize = 1 << 16;
+/// It is also full with so many bytes of contexts and outcomes, which reported calls seldom share.
+const MAX_TEXT_BYTES: usize = 16 << 20;
 /// A round takes no further journal beyond so many bytes, and no further entry beyond so many blocks: their entries must fit the head.
 const MAX_BYTES: usize = 8 << 20;
 const MAX_BLOCKS: usize = 1_000;
@@ -190,7 +192,7 @@ impl Sorter<'_> {
         Ok(())
     }
 
-    /// What reports must know of the log's own entries is a record of the cluster too, on each day that it is about.
+    /// Makes a log entry a record of the cluster too, on each day that it is about, so that searches find it.
     fn statement(&mut self, statement: &Statement, now_ms: u64) -> Result<(), Error> {
         let (at_ms, outcome) = match statement {
             Statement::Opened { cluster } => (now_ms, Outcome::of("audit_opened").with("cluster", cluster)),
@@ -224,7 +226,7 @@ impl Sorter<'_> {
         let shelf = Shelf { tenant: words::folder(self.catalog, tenant)?, day: words::day(at_ms), kind };
         let block = self.open.entry(shelf.clone()).or_default();
         add(block);
-        if block.len() >= FULL {
+        if block.len() >= FULL || block.text_bytes() >= MAX_TEXT_BYTES {
             self.full.extend(self.open.remove_entry(&shelf).map(|(shelf, block)| (shelf, block.finish())));
         }
         Ok(())

@@ -6,8 +6,10 @@
 mod expire;
 mod gather;
 pub mod head;
+mod index;
 mod open;
 mod priority;
+mod reopen;
 mod round;
 mod runs;
 mod witnesses;
@@ -111,7 +113,7 @@ impl Archiver {
         telemetry::archived(now_ms());
         telemetry::gaps(0);
         clock::process().is_set().await;
-        tokio::join!(self.keep_archiving(), self.keep_witnessed(), self.keep_expiring());
+        tokio::join!(self.keep_archiving(), self.keep_witnessed(), self.keep_expiring(), self.keep_indexing());
     }
 
     async fn keep_archiving(&self) {
@@ -178,7 +180,7 @@ impl Archiver {
         sleep(2 * self.every).await;
         loop {
             // That no log is open is said by the rounds, once it is wrong.
-            if let Err(why) = self.expire(clock::today()).await
+            if let Err(why) = self.expire(now_ms()).await
                 && self.cluster.known().catalog.audit.log.is_some()
             {
                 tracing::warn!(%why, "failed to delete expired audit records");

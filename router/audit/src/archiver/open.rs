@@ -5,13 +5,16 @@ use dnc_cluster::decide::{self, ChangeError};
 use dnc_core::audit;
 use dnc_core::catalog::{Change, Refusal};
 use dnc_proof::checkpoint::Checkpoint;
-use dnc_proof::merkle::Tree;
+use dnc_proof::entry::{Entry, Statement};
+use dnc_proof::merkle::{self, Tree};
 use dnc_proof::note::SigningKey;
+use dnc_proof::tiles::Edge;
 
 use super::Archiver;
 use super::head::Head;
 use crate::Error;
 use crate::archive::log::{self, CHECKPOINT};
+use crate::archive::name::BlockName;
 use crate::archive::{Log, OWNER, PUBLIC_KEY, keys};
 
 /// The open log.
@@ -48,9 +51,9 @@ impl Archiver {
             return Ok(Opened { key: key.ok_or(Error::OtherArchive)?, since: open.since, cluster });
         }
         let key = match signing {
-            Some(key) => key,
+            Some(key) => self.continuing_key(key, &cluster).await?,
             None if owner.is_some() => return Err(Error::missing(self.archive.keys.place.name(keys::SIGNING))),
-            None => self.archive.keys.create_signing(&format!("dnc/{:032x}", rand::random::<u128>())).await?,
+            None => self.archive.keys.create_signing().await?,
         };
         place.write(PUBLIC_KEY, format!("{}\n", key.public()).into()).await?;
         place.write(OWNER, format!("{cluster}\n").into()).await?;
@@ -80,14 +83,33 @@ impl Archiver {
         if head.key != opened.key.public().to_string() || has == decided || has.size > decided.size {
             return Log::at(place, published).await;
         }
-        let edge = match log::edge(place, &head.before).await {
-            Err(Error::Damaged { .. }) if head.since != opened.since => return Log::at(place, published).await,
-            Err(Error::Damaged { .. }) => {
-                let why = format!("the log has {} entries, but the archive has only {}", decided.size, has.size);
-                return Err(Error::damaged(CHECKPOINT, why));
+        match self.edge_before(head).await? {
+            Some(edge) => Log::publish(place, edge, &head.entries, &opened.key).await,
+            None if head.since != opened.since => Log::at(place, published).await,
+            None => {
+                let why = format!(
+                    "the log has {} entries, but the archive has only {}; restore the newest copy, or run `dnc audit close` \
+                     to continue from this one under a new key",
+                    decided.size, has.size
+                );
+                Err(Error::damaged(CHECKPOINT, why))
             }
-            edge => edge?,
-        };
-        Log::publish(place, edge, &head.entries, &opened.key).await
+        }
+    }
+
+    /// The log before the head's last entries, unless the archive lacks it or the blocks of those entries.
+    pub(super) async fn edge_before(&self, head: &Head) -> Result<Option<Edge>, Error> {
+        if let Some(last) = head.entries.last()
+            && let Some(Statement::Block(block)) = Entry::decode(last.as_bytes()).map(|entry| entry.says)
+        {
+            let name = BlockName::new(block.shelf, head.tree.size - 1, &merkle::leaf(last.as_bytes()));
+            if self.archive.place.read_range(&name.path(), 0..1).await?.is_none() {
+                return Ok(None);
+            }
+        }
+        match log::edge(&self.archive.place, &head.before).await {
+            Err(Error::Damaged { .. }) => Ok(None),
+            edge => edge.map(Some),
+        }
     }
 }

@@ -52,7 +52,8 @@ impl Archiver {
         let mut log = self.complete(&before, &opened).await?;
         let mut head = before.clone();
         if head.since != opened.since {
-            said.insert(0, Statement::Opened { cluster: opened.cluster.clone() });
+            let gap = self.gap_before(&head, &log, &opened).await?;
+            said.splice(..0, [Statement::Opened { cluster: opened.cluster.clone() }].into_iter().chain(gap));
             if log.checkpoint().tree() != head.tree {
                 // What was taken last may be in no archive: twice is better than not at all.
                 (head.taken, head.revision) = Default::default();

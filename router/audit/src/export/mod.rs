@@ -8,12 +8,13 @@ use dnc_cluster::shares::Account;
 use dnc_core::failure::Invalid;
 use dnc_files::spreadsheet::harmless;
 use dnc_proto::v1;
-use futures::Stream;
+use futures::StreamExt;
+use futures::stream::BoxStream;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use self::parquet::Parquet;
-use crate::archive::Walk;
+use crate::archive::{Omissions, Walk};
 use crate::filter::Filter;
 use crate::search::{CATCH_UP, matching};
 use crate::words::json;
@@ -54,6 +55,14 @@ const COLUMNS: [(&str, Column); 18] = [
     ("revision", Column::Count(|record| record.revision)),
     ("details", Column::Text(|record| json(&record.details))),
 ];
+
+/// A file on its way to a client.
+pub struct Export {
+    /// One note for each reason that it may lack records.
+    pub omissions: Vec<String>,
+    /// Its bytes. It is complete only if they end without an error.
+    pub pieces: BoxStream<'static, Result<Vec<u8>, Error>>,
+}
 
 /// The format of an export.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -97,28 +106,24 @@ impl FromStr for Format {
 // === impl Audit ===
 
 impl Audit {
-    /// The pieces of a file with records. It is whole only if they end without an error.
-    pub async fn export(
-        &self,
-        reader: Reader,
-        given: v1::AuditFilter,
-        format: Format,
-    ) -> Result<impl Stream<Item = Result<Vec<u8>, Error>> + use<>, Error> {
+    /// A file with records.
+    pub async fn export(&self, reader: Reader, given: v1::AuditFilter, format: Format) -> Result<Export, Error> {
         let (filter, folder) = (Filter::read(&given)?, self.folder(reader, given.cluster)?);
         let slot = self.slot(Account::Tenant(reader.tenant))?;
         let (log, behind) = self.read(&folder, "export", Instant::now() + CATCH_UP).await?;
-        // A file cannot say that it lacks something. Records that wait are of today, unless something is badly wrong.
+        // Most records that wait are of today.
         if behind && *filter.times.end() >= crate::words::midnight(dnc_clock::today()) {
             return Err(Error::Behind);
         }
         let walk = self.walk(&log, filter.scope(&folder)).await?;
+        let omissions = Omissions { behind, ..walk.omissions().clone() }.notes();
         let ((pieces, mut taken), audit) = (mpsc::channel(2), self.clone());
         tokio::spawn(async move {
             if let Err(why) = audit.bounded(slot, LONG, write(walk, filter, format, &pieces)).await {
                 let _ = pieces.send(Err(why)).await;
             }
         });
-        Ok(futures::stream::poll_fn(move |context| taken.poll_recv(context)))
+        Ok(Export { omissions, pieces: futures::stream::poll_fn(move |context| taken.poll_recv(context)).boxed() })
     }
 }
 

@@ -93,7 +93,8 @@ impl Queue {
             return false;
         }
         self.open.records += records.len() as u64;
-        self.open.bytes += records.len() * 2 * TEXT;
+        let texts = records.contexts().iter().chain(records.outcomes()).map(String::len).sum::<usize>();
+        self.open.bytes += (records.len() * 2 * TEXT).max(records.len() * TEXT + texts);
         self.open.others.push((tenant, kind, records));
         self.close_if_full();
         true
@@ -220,6 +221,7 @@ impl Checks {
             router: actor::router().into(),
             api: checked.api.into(),
             revision: checked.revision,
+            ..Context::default()
         };
         *bytes += TEXT + self.fields.len();
         let at = self.records.add_context(context.encode());

@@ -1,11 +1,14 @@
-//! What the records say of a period. The calls are read first, then the changes, then the checks, each once.
-//!
-//! [`calls`] says what a violation is, [`tally`] counts, [`html`] prints.
+//! What the records say of a period. [`evaluation`] reads them as [`events`], [`findings`] decides what a violation is, [`tally`]
+//! counts, and [`page`] prints.
 
-mod calls;
-pub mod html;
+mod evaluation;
+pub mod events;
+pub mod findings;
+pub mod page;
 mod safe_harbor;
+mod sort;
 mod tally;
+mod violations;
 
 use std::time::Duration;
 
@@ -14,12 +17,10 @@ use dnc_core::failure::Invalid;
 use dnc_core::ids::TenantId;
 use dnc_proof::entry::{CLUSTER, Kind};
 use dnc_proto::v1;
-use jiff::Span;
-use jiff::civil::Date;
 use tokio::time::Instant;
 
-use self::tally::Tally;
-use crate::archive::{Omissions, Scope};
+use self::findings::Finding;
+use crate::archive::Scope;
 use crate::search::CATCH_UP;
 use crate::{Audit, Error, LONG, filter, words};
 
@@ -68,43 +69,29 @@ impl Audit {
         let (first, last) =
             (filter::date("start_date", &period.start_date)?, filter::date("end_date", &period.end_date)?);
         let (log, behind) = self.read(&folder, "report", Instant::now() + CATCH_UP.min(limit / 2)).await?;
-        let mut omissions = Omissions::default();
-        let mut tally = Tally::new(first..=last, &counted.list_ages, &self.cluster.known().catalog);
-        for (folder, kind) in
-            [(&*folder, Kind::Calls), (&folder, Kind::Changes), (&folder, Kind::Checks), (CLUSTER, Kind::Changes)]
-        {
-            // A call rests on what came before its period, and a gap is closed after it.
-            let days = match kind {
-                Kind::Changes if folder == CLUSTER => first..=last.saturating_add(Span::new().days(1)),
-                // An opt-out of any age can be in force.
-                Kind::Changes if tally.has_calls() => Date::MIN..=last.saturating_add(Span::new().days(1)),
-                Kind::Checks if tally.has_calls() => {
-                    first.saturating_sub(Span::new().days(calls::WINDOW_DAYS))
-                        ..=last.saturating_add(Span::new().days(1))
+        let mut evaluation = self.evaluation((&log, behind), &folder, first..=last).await?;
+        let mut walk = self.walk(&log, Scope::days(CLUSTER, first..=last, Some(Kind::Changes))).await?;
+        while let Some((_, Some(block))) = walk.next().await? {
+            for outcome in events::outcomes(&block) {
+                // Only the shared registries that the tenant may know of.
+                if counted.list_ages.iter().any(|list| list.registry == outcome.detail("registry")) {
+                    evaluation.tally.changes(&outcome, 1);
                 }
-                _ => first..=last,
-            };
-            let mut walk = self.walk(&log, Scope::days(folder, days, Some(kind))).await?;
-            while let Some((name, Some(block))) = walk.next().await? {
-                tally = tokio::task::spawn_blocking(move || tally.take(&name, &block).map(|()| tally)).await??;
             }
-            // The report lists the gaps of its period itself.
-            omissions.merge(&Omissions { gaps: Vec::new(), ..walk.omissions().clone() });
         }
-        let expired = omissions.expired.iter().filter(|(_, kind)| *kind == Kind::Checks).map(|(day, _)| *day).collect();
-        let (mut report, unjudged) = tokio::task::spawn_blocking(move || tally.finish(&expired)).await?;
-        report.checkpoint = log.checkpoint().to_string();
-        let notes = [
-            behind.then(|| "the most recent records are not archived yet and are not included".to_owned()),
-            (unjudged > 0).then(|| {
-                format!(
-                    "{unjudged} reported calls cannot be determined and are excluded, because checks from the 31 days \
-                    before them are past the retention period"
-                )
-            }),
-        ];
-        report.note = notes.into_iter().flatten().chain(omissions.notes()).collect::<Vec<_>>().join("; ");
-        report.safe_harbor = safe_harbor::of(&report, counted, unjudged);
-        Ok(report)
+        evaluation.omissions.merge(walk.omissions());
+        let (omissions, lacks_calls) = (evaluation.omissions.notes(), evaluation.lacks_calls);
+        let (tally, first_violations) = evaluation.first(violations::PAGE as usize, Default::default(), false).await?;
+        let (safety, report) = (tally.safety, tally.finish());
+        Ok(v1::AuditReport {
+            first_violations: first_violations.into_iter().map(Finding::shown).collect(),
+            safe_harbor: safe_harbor::of(&report, safety, counted.total_checks, lacks_calls),
+            not_assessed: safe_harbor::NOT_ASSESSED.map(String::from).into(),
+            checkpoint: log.checkpoint().to_string(),
+            generated_at: dnc_clock::time(dnc_clock::now_ms() / 1_000 * 1_000),
+            note: omissions.join("; "),
+            omissions,
+            ..report
+        })
     }
 }

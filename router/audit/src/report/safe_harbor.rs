@@ -1,68 +1,75 @@
-//! What records can show of the safe harbor, 16 CFR 310.4(b)(3). Written procedures and training are not in them.
+//! What records can show of the safe harbor, 16 CFR 310.4(b)(3). A requirement is never met while calls are missing or undetermined.
 
 use dnc_core::registry::MAX_LIST_AGE_DAYS;
 use dnc_proto::v1;
 
-/// Each requirement, and how the records of a period stand to it. `unjudged` counts the calls whose checks may have expired.
-pub fn of(report: &v1::AuditReport, counted: &v1::ComplianceReport, unjudged: u64) -> Vec<v1::Safeguard> {
-    let is_federal =
-        |registry: &str| counted.list_ages.iter().any(|list| list.registry == registry && list.r#type == "federal");
-    let oldest = report.list_ages.iter().filter(|used| is_federal(&used.registry)).map(|used| used.age_days).max();
+use super::tally::Safety;
+
+/// The requirements that no record of this system shows.
+pub const NOT_ASSESSED: [&str; 5] = [
+    "Written procedures for honoring do-not-call requests and the National DNC Registry (i)",
+    "Training of personnel, and of anyone who assists in compliance, in those procedures (ii)",
+    "Monitoring and enforcement of those procedures (v)",
+    "That a prohibited call was the result of error (vi)",
+    "That all calls were reported to this system, and that all do-not-call requests were entered",
+];
+
+/// Each requirement, and its status in a period. `counted_checks` comes from the counters.
+pub fn of(report: &v1::AuditReport, safety: Safety, counted_checks: u64, lacks_calls: bool) -> Vec<v1::Safeguard> {
     let opt_outs = report.opt_outs.unwrap_or_default();
-    let (recorded, calls) = (report.checks + report.erased_checks, report.calls);
-    let no_calls = "No calls were reported for this period.";
+    let (recorded, calls, gaps) = (report.checks + report.erased_checks, report.calls, report.gaps.len());
+    let doubt = |undetermined: u64| match (undetermined, calls) {
+        _ if lacks_calls => Some("Records of calls in this period may be missing.".to_owned()),
+        (1.., _) => Some(format!("Reported calls that cannot be determined: {undetermined}.")),
+        _ => None,
+    };
+    let no_calls = || (calls == 0).then(|| "No calls were reported for this period.".to_owned());
+    let oldest = match safety.oldest_federal_days {
+        Some(days) => format!("The oldest federal list used for a CLEAR result was {days} days old when checked."),
+        None => "No recorded CLEAR result used a federal list.".into(),
+    };
     vec![
         safeguard(
             "National DNC Registry version no more than 31 days old (iv)",
-            oldest.map(|days| {
-                let said = format!("The oldest federal list used for a CLEAR result was {days} days old when checked.");
-                (days <= MAX_LIST_AGE_DAYS.into(), said)
-            }),
-            "No recorded CLEAR result used a federal list.",
+            safety.stale_calls > 0 || safety.oldest_federal_days > Some(MAX_LIST_AGE_DAYS.into()),
+            doubt(safety.calls_without_lists).or(safety.oldest_federal_days.is_none().then(String::new)),
+            format!("{oldest} Reported calls after a list or exemption had expired: {}.", safety.stale_calls),
         ),
         safeguard(
             "Each reported call was scrubbed and CLEAR (iv)",
-            (report.violations > 0 || (calls > 0 && unjudged == 0)).then(|| {
-                let said = format!("Reported calls without a valid CLEAR check: {} of {calls}.", report.violations);
-                (report.violations == 0, said)
-            }),
-            if unjudged > 0 {
-                "Cannot be determined: the checks of some calls are past the retention period."
-            } else {
-                no_calls
-            },
+            report.violations > 0,
+            doubt(report.undetermined).or_else(no_calls),
+            format!(
+                "Reported calls that were not CLEAR or had no valid CLEAR check: {} of {calls}.",
+                report.violations
+            ),
         ),
         safeguard(
             "Internal DNC list maintained and honored (iii)",
-            (calls + unjudged > 0).then(|| {
-                let said = format!(
-                    "Opt-outs added: {}. Reported calls after an opt-out: {}. Opt-outs from before the audit \
-                     log was opened, or past its retention period, are not considered.",
-                    opt_outs.added, opt_outs.calls_after
-                );
-                (opt_outs.calls_after == 0, said)
-            }),
-            no_calls,
+            opt_outs.calls_after + opt_outs.calls_after_request > 0,
+            doubt(safety.calls_without_opt_outs).or_else(no_calls),
+            format!(
+                "Opt-outs added: {}. Reported calls after an opt-out: {}. Between a request and its entry: {}.",
+                opt_outs.added, opt_outs.calls_after, opt_outs.calls_after_request
+            ),
         ),
         safeguard(
             "Records of the scrubbing process maintained (iv)",
-            (recorded + counted.total_checks > 0).then(|| {
-                let (checks, gaps) = (counted.total_checks, report.gaps.len());
-                let said = format!(
-                    "Checks in the audit log: {recorded}. Checks counted by the system: {checks}. Known gaps \
-                     in the log: {gaps}."
-                );
-                (gaps == 0 && recorded >= checks, said)
-            }),
-            "No checks were recorded or counted in this period.",
+            gaps > 0 || recorded < counted_checks,
+            (recorded == 0).then(|| "No checks were recorded in this period.".into()),
+            format!(
+                "Checks in the audit log: {recorded}. Checks counted by the system: {counted_checks}. Known gaps in the log: {gaps}."
+            ),
         ),
     ]
 }
 
-fn safeguard(requirement: &str, found: Option<(bool, String)>, nothing: &str) -> v1::Safeguard {
-    let (state, evidence) = match found {
-        Some((is_met, evidence)) => (if is_met { "met" } else { "not_met" }, evidence),
-        None => ("no_evidence", nothing.into()),
+fn safeguard(requirement: &str, is_violated: bool, doubt: Option<String>, evidence: String) -> v1::Safeguard {
+    let state = match doubt {
+        _ if is_violated => "not_met",
+        Some(_) => "no_evidence",
+        None => "met",
     };
+    let evidence = format!("{evidence} {}", doubt.unwrap_or_default()).trim_end().into();
     v1::Safeguard { requirement: requirement.into(), state: state.into(), evidence }
 }

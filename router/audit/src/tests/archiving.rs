@@ -1,7 +1,7 @@
 //! No record is lost or is in the log twice, whoever fails when.
 
 use dnc_cluster::testing::Written;
-use dnc_core::catalog::{Change, Founding};
+use dnc_core::catalog::Change;
 
 use super::*;
 
@@ -94,9 +94,7 @@ async fn another_cluster_goes_on_with_an_archive_only_if_it_is_told_to() {
     let desk = Desk::open().await;
     desk.check(&[ANN]).await;
     desk.archive().await;
-    let (mut catalog, fake) = (Fake::upgraded().known().catalog.clone(), Fake::empty());
-    catalog.founding = catalog.founding.map(|founding| Founding { cluster: 2, ..founding });
-    fake.begin_with(catalog);
+    let fake = other_cluster();
     let asked = || v1::SearchAuditRequest { filter: Some(of_number(ANN)), ..v1::SearchAuditRequest::default() };
     let Err(Error::OtherCluster(id)) = router(&fake, desk.folder.path(), "").search(READER, asked()).await else {
         panic!("it was not refused");
@@ -107,7 +105,29 @@ async fn another_cluster_goes_on_with_an_archive_only_if_it_is_told_to() {
         matches!(desk.search(of_number(ANN)).await, Err(Error::OtherCluster(_))),
         "the first adds nothing any more"
     );
-    assert!(desk.verify(&[]).await.intact);
+    let found = desk.verify(&[]).await;
+    assert_eq!((found.faults, found.gaps.len()), (vec![], 1), "what the first cluster had not archived is lost");
+}
+
+#[tokio::test]
+async fn an_older_copy_continues_under_a_new_key_and_records_the_loss() {
+    let desk = Desk::open().await;
+    desk.check(&[ANN]).await;
+    desk.archive().await;
+    copy(&desk.path("archive"), &desk.path("old"));
+    for _ in 0..2 {
+        desk.check(&[ANN]).await;
+        desk.archive().await;
+    }
+    let first_key = desk.key();
+    copy(&desk.path("old"), &desk.path("archive"));
+    desk.audit.close(DEFAULT_TENANT_ID).await.expect("closed");
+    let request = v1::SearchAuditRequest { filter: Some(of_number(ANN)), ..v1::SearchAuditRequest::default() };
+    let found = desk.audit.search(READER, request).await.expect("found");
+    assert_eq!((found.records.len(), found.omissions.len()), (1, 1));
+    assert_ne!(desk.key().to_string(), first_key.to_string());
+    let verified = desk.verify(&[]).await;
+    assert_eq!((verified.faults, verified.gaps.len()), (vec![], 1));
 }
 
 #[tokio::test]

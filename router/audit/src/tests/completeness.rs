@@ -22,7 +22,7 @@ fn erasure(dry_run: bool) -> v1::EraseAuditRequest {
 }
 
 async fn exported_lines(desk: &Desk) -> Result<usize, Error> {
-    let csv = desk.audit.export(READER, of_number(ANN), Format::Csv).await?.try_concat().await?;
+    let csv = desk.audit.export(READER, of_number(ANN), Format::Csv).await?.pieces.try_concat().await?;
     Ok(String::from_utf8(csv).expect("text").lines().count())
 }
 
@@ -43,20 +43,38 @@ async fn filled() -> Desk {
 }
 
 #[tokio::test]
-async fn no_deleted_file_shortens_a_history_an_export_or_an_erasure() {
+async fn no_deleted_file_shortens_any_result_silently() {
     let desk = filled().await;
+    check_at(&desk.audit, DEFAULT_TENANT_ID, now_ms(), &[ANN], dnc_cluster::testing::listed("federal")).await;
+    let call = v1::MadeCall { phone_number: ANN.into(), called_at: dnc_clock::time(now_ms()), ..Default::default() };
+    desk.audit
+        .report_calls(DEFAULT_TENANT_ID, v1::ReportCallsRequest { calls: vec![call] }, LONG)
+        .await
+        .expect("recorded");
+    desk.archive().await;
+    desk.index().await;
+    let days = words::day(now_ms() - 11 * DAY_MS)..=today();
     for file in files(&desk.path("archive")) {
-        let bytes = std::fs::read(&file).expect("read");
+        // Reads are logged, which replaces partial tiles.
+        let Ok(bytes) = std::fs::read(&file) else { continue };
         std::fs::remove_file(&file).expect("deleted");
-        assert!(desk.search(of_number(ANN)).await.ok().is_none_or(|found| found.len() == 2), "{file:?}");
-        assert!(exported_lines(&desk).await.ok().is_none_or(|lines| lines == 3), "{file:?}");
+        assert!(desk.search(of_number(ANN)).await.ok().is_none_or(|found| found.len() == 4), "{file:?}");
+        let report = desk.report(days.clone()).await;
+        assert!(!report.complete || (report.checks, report.calls, report.violations) == (4, 1, 1), "{file:?}");
+        let request = v1::ListViolationsRequest::default();
+        let page = desk.audit.violations(DEFAULT_TENANT_ID, days.clone(), request).await;
+        assert!(page.ok().is_none_or(|page| page.violations.len() == 1), "{file:?}");
+        let proofs = |evidence: v1::NumberEvidence| Proof::decode_all(&evidence.proof).expect("proofs").len();
+        assert!(desk.evidence(ANN).await.ok().is_none_or(|evidence| proofs(evidence) == 4), "{file:?}");
+        assert!(exported_lines(&desk).await.ok().is_none_or(|lines| lines == 5), "{file:?}");
         let counted = desk.audit.erase(DEFAULT_TENANT_ID, erasure(true)).await;
-        assert!(counted.ok().is_none_or(|counted| counted.records == 2), "{file:?}");
+        assert!(counted.ok().is_none_or(|counted| counted.records == 4), "{file:?}");
         if !file.exists() {
+            std::fs::create_dir_all(file.parent().expect("a directory")).expect("created");
             std::fs::write(&file, bytes).expect("restored");
         }
     }
-    assert_eq!(desk.history(ANN).await.len(), 2);
+    assert_eq!(desk.history(ANN).await.len(), 4);
 }
 
 #[tokio::test]
@@ -80,7 +98,7 @@ async fn a_walk_reports_the_expiries_erasures_and_gaps_of_its_scope() {
     assert_eq!(omissions(&desk, Date::MIN).await, Omissions::default());
     let yesterday = today().yesterday().expect("a day");
     keep_checks(&desk, 10);
-    archiver.expire(today()).await.expect("expired");
+    archiver.expire(now_ms()).await.expect("expired");
     keep_checks(&desk, 100);
     desk.audit.erase(DEFAULT_TENANT_ID, erasure(false)).await.expect("erased");
     let (router, run) = ("router".into(), "run".into());

@@ -1,6 +1,5 @@
 //! Erasure, expiry and holds.
 
-use dnc_clock::today;
 use dnc_core::audit::Policy;
 use dnc_core::catalog::Change;
 use dnc_core::tenant::SettingsPatch;
@@ -64,14 +63,30 @@ async fn records_expire_by_kind_after_their_days_and_not_under_a_hold() {
     }
     set_hold(&desk, Some("a lawsuit"));
     let (archiver, before) = (desk.audit.archiver().expect("it has one"), desk.history(ANN).await);
-    archiver.expire(today()).await.expect("looked");
+    archiver.expire(now_ms()).await.expect("looked");
     assert_eq!(desk.history(ANN).await.len(), 2);
     assert!(matches!(desk.audit.erase(DEFAULT_TENANT_ID, erasure(ANN, false)).await, Err(Error::Held)));
 
     set_hold(&desk, None);
-    archiver.expire(today()).await.expect("expired");
+    archiver.expire(now_ms()).await.expect("expired");
     assert_eq!(desk.history(ANN).await, before[1..]);
     assert!(matches!(desk.prove(&before[0].id).await, Err(Error::NoRecord)));
     let found = desk.verify(&[]).await;
     assert_eq!((found.faults, found.expired_blocks), (vec![], 1));
+}
+
+#[tokio::test]
+async fn a_clock_that_jumps_ahead_deletes_nothing_until_it_is_confirmed_and_a_week_has_passed() {
+    let desk = Desk::open().await;
+    desk.check(&[ANN]).await;
+    desk.archive().await;
+    let (later, archiver) = (now_ms() + 2_200 * DAY_MS, desk.audit.archiver().expect("an archiver"));
+    desk.fake.change(Change::ObserveClock { now_ms: now_ms(), confirm: false });
+    let reports = [(later, false), (later, true)].into_iter().chain((1..=7).map(|day| (later + day * DAY_MS, false)));
+    for (now_ms, confirm) in reports {
+        assert_eq!(desk.history(ANN).await.len(), 1);
+        desk.fake.change(Change::ObserveClock { now_ms, confirm });
+        archiver.expire(now_ms).await.expect("done");
+    }
+    assert_eq!(desk.history(ANN).await, []);
 }

@@ -1,16 +1,21 @@
 //! The audit log over a cluster that answers on demand, with its archive in a real folder.
 
 mod archiving;
+mod call_logs;
 mod completeness;
+mod indexing;
 mod keeping;
 mod reading;
 mod verifying;
 mod violations;
+mod year;
 
 use std::path::{Path, PathBuf};
 
 use dnc_clock::now_ms;
 use dnc_cluster::testing::{Fake, clear, number};
+use dnc_core::catalog::Founding;
+use dnc_core::registry::{Content, Coverage, Source};
 use dnc_core::tenant::DEFAULT_TENANT_ID;
 use dnc_core::verdict::{CallScope, Judgement};
 use dnc_proof::note::PublicKey;
@@ -61,6 +66,21 @@ async fn check_at(audit: &Audit, tenant: TenantId, at_ms: u64, numbers: &[&str],
         micros: 90,
     });
     assert!(audit.recorder().is_replicated(receipt, soon()).await);
+}
+
+fn other_cluster() -> Fake {
+    let (mut catalog, fake) = (Fake::upgraded().known().catalog.clone(), Fake::empty());
+    catalog.founding = catalog.founding.map(|founding| Founding { cluster: 2, ..founding });
+    fake.begin_with(catalog);
+    fake
+}
+
+/// A list version of this time for all area codes.
+fn content(at_ms: u64) -> Content {
+    let source =
+        Source { list_date: words::day(at_ms), file: "all.txt".into(), sha256: [0; 32], numbers: 0, changed: None };
+    let (by_area, additions, unconfirmed, report) = Default::default();
+    Content { coverage: Coverage::Everywhere(source), numbers: 0, by_area, checksum: 0, additions, unconfirmed, report }
 }
 
 fn soon() -> Instant {
@@ -119,6 +139,23 @@ impl Desk {
 
     async fn history(&self, phone_number: &str) -> Vec<v1::AuditRecord> {
         self.search(of_number(phone_number)).await.expect("found")
+    }
+
+    async fn report(&self, days: std::ops::RangeInclusive<jiff::civil::Date>) -> v1::AuditReport {
+        let period =
+            Some(v1::Period { start_date: days.start().to_string(), end_date: days.end().to_string(), days: 0 });
+        let counted = v1::ComplianceReport { period, ..v1::ComplianceReport::default() };
+        self.audit.report(DEFAULT_TENANT_ID, &counted, LONG).await.expect("it has the archive")
+    }
+
+    async fn evidence(&self, phone_number: &str) -> Result<v1::NumberEvidence, Error> {
+        let request = v1::EvidenceRequest { phone_number: phone_number.into(), ..v1::EvidenceRequest::default() };
+        self.audit.evidence(DEFAULT_TENANT_ID, request).await
+    }
+
+    async fn index(&self) {
+        let archiver = self.audit.archiver().expect("an archiver");
+        archiver.index_all(&archiver.log().await.expect("a log")).await.expect("indexed");
     }
 
     async fn prove(&self, id: &str) -> Result<Proof, Error> {

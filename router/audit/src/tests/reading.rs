@@ -94,8 +94,8 @@ async fn both_exports_hold_every_record() {
     let desk = Desk::open().await;
     desk.check(&vec![ANN; 17_000]).await;
     let export = async |format| {
-        let pieces = desk.audit.export(READER, of_number(ANN), format).await.expect("begun");
-        pieces.try_concat().await.expect("whole")
+        let export = desk.audit.export(READER, of_number(ANN), format).await.expect("begun");
+        export.pieces.try_concat().await.expect("whole")
     };
     let csv = String::from_utf8(export(Format::Csv).await).expect("text");
     assert!(csv.starts_with("id,at,event,phone_number,verdict,") && csv.lines().count() == 17_001);

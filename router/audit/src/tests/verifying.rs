@@ -53,11 +53,13 @@ async fn an_older_copy_and_a_rewritten_log_are_refused_with_a_checkpoint_of_befo
     copy(&desk.path("old"), &desk.path("archive"));
     assert!(desk.verify(&[]).await.intact, "by itself it is a log like any other");
     assert!(desk.verify(&[&seen]).await.faults[0].contains("an older copy"));
-    // Whoever holds the keys can go on from there.
-    desk.audit.close(DEFAULT_TENANT_ID).await.expect("closed");
-    desk.archive().await;
-    desk.check(&[BOB]).await;
-    desk.archive().await;
+    // Anyone with the keys can continue from there.
+    let cluster = std::fs::read_to_string(desk.path("archive/cluster")).expect("read");
+    let other = router(&other_cluster(), desk.folder.path(), cluster.trim());
+    for _ in 0..2 {
+        other.archiver().expect("an archiver").catch_up(soon()).await.expect("archived");
+        check_at(&other, DEFAULT_TENANT_ID, now_ms(), &[BOB], clear("federal")).await;
+    }
     assert!(desk.verify(&[&seen]).await.faults[0].contains("does not start with"));
 }
 

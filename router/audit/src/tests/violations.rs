@@ -3,7 +3,7 @@
 use dnc_clock::{time, today};
 use dnc_cluster::testing::listed;
 use dnc_core::audit::{Actor, Policy};
-use dnc_core::catalog::Change;
+use dnc_core::catalog::{Change, Decision};
 use dnc_core::tenant::SettingsPatch;
 use dnc_proof::facts::Outcome;
 
@@ -12,6 +12,25 @@ use super::*;
 /// Noon UTC, yesterday.
 fn called_ms() -> u64 {
     words::midnight(today()) - DAY_MS / 2
+}
+
+/// A cluster that has had its federal list since before the calls.
+async fn with_history() -> Desk {
+    let desk = Desk::open().await;
+    let (fake, start_ms) = (&desk.fake, called_ms() - DAY_MS);
+    let registry = fake.known().catalog.registry_named("federal").expect("created").id;
+    let Decision::Version { id: version, .. } =
+        fake.change(Change::BeginVersion { registry, load: 1, now_ms: start_ms })
+    else {
+        panic!("not started");
+    };
+    fake.change(Change::SealVersion { registry, version, content: content(start_ms) });
+    fake.change(Change::Activate { registry, version, from: None, now_ms: start_ms });
+    fake.change(Change::ObserveClock { now_ms: start_ms, confirm: false });
+    for now_ms in [called_ms(), called_ms() + DAY_MS * 3 / 4, now_ms()] {
+        fake.change(Change::ObserveClock { now_ms, confirm: false });
+    }
+    desk
 }
 
 /// Records a CLEAR check 1 hour before the call.
@@ -29,10 +48,7 @@ async fn report_of_calls(desk: &Desk, numbers: &[&str]) -> v1::AuditReport {
     };
     let calls = v1::ReportCallsRequest { calls: numbers.iter().map(call).collect() };
     desk.audit.report_calls(DEFAULT_TENANT_ID, calls, LONG).await.expect("recorded");
-    let day = words::day(called_ms()).to_string();
-    let period = Some(v1::Period { start_date: day.clone(), end_date: day, days: 1 });
-    let counted = v1::ComplianceReport { period, ..v1::ComplianceReport::default() };
-    desk.audit.report(DEFAULT_TENANT_ID, &counted, LONG).await.expect("it has the archive")
+    desk.report(words::day(called_ms())..=words::day(called_ms())).await
 }
 
 fn violations(report: &v1::AuditReport) -> Vec<(&str, &str)> {
@@ -41,7 +57,7 @@ fn violations(report: &v1::AuditReport) -> Vec<(&str, &str)> {
 
 #[tokio::test]
 async fn an_opt_out_of_any_age_makes_a_call_a_violation_until_it_expires() {
-    let desk = Desk::open().await;
+    let desk = with_history().await;
     let by = Actor { at_ms: called_ms() - 400 * DAY_MS, ..Actor::default() };
     for (phone_number, expires_at) in [(ANN, String::new()), (BOB, time(called_ms() - DAY_MS))] {
         let added = Outcome::of(words::SUPPRESSED).with("scope", "tenant").with("expires_at", expires_at);
@@ -55,7 +71,7 @@ async fn an_opt_out_of_any_age_makes_a_call_a_violation_until_it_expires() {
 
 #[tokio::test]
 async fn a_check_expires_at_the_time_in_its_record() {
-    let desk = Desk::open().await;
+    let desk = with_history().await;
     clear_until(&desk, ANN, Some(called_ms())).await;
     clear_until(&desk, BOB, Some(called_ms() + 1)).await;
     assert_eq!(violations(&report_of_calls(&desk, &[ANN, BOB]).await), [(ANN, "stale")]);
@@ -63,7 +79,7 @@ async fn a_check_expires_at_the_time_in_its_record() {
 
 #[tokio::test]
 async fn a_list_without_an_age_limit_makes_no_call_stale() {
-    let desk = Desk::open().await;
+    let desk = with_history().await;
     let mut judgement = Judgement { valid_until_ms: None, ..listed("partner") };
     judgement.evidence[0].source.as_mut().expect("a list").list_date = words::day(called_ms() - 60 * DAY_MS);
     (judgement.verdict, judgement.reasons) = (dnc_core::verdict::Verdict::Clear, vec![]);
@@ -74,18 +90,50 @@ async fn a_list_without_an_age_limit_makes_no_call_stale() {
 
 #[tokio::test]
 async fn a_call_whose_check_has_expired_is_neither_a_violation_nor_met_even_under_a_later_hold() {
-    let desk = Desk::open().await;
+    let desk = with_history().await;
     let set = |audit: Policy| {
         let patch = SettingsPatch { audit: Some(audit), ..SettingsPatch::new(DEFAULT_TENANT_ID, None) };
         desk.fake.change(Change::PatchTenant(patch.into()));
     };
     check_at(&desk.audit, DEFAULT_TENANT_ID, called_ms() - 20 * DAY_MS, &[ANN], clear("federal")).await;
     clear_until(&desk, BOB, None).await;
-    desk.archive().await;
+    assert_eq!(report_of_calls(&desk, &[ANN, BOB]).await.undetermined, 0);
     set(Policy { keep_checks: 10, ..Policy::default() });
-    desk.audit.archiver().expect("an archiver").expire(today()).await.expect("expired");
+    desk.audit.archiver().expect("an archiver").expire(now_ms()).await.expect("expired");
     set(Policy { hold: Some("demand letter".into()), ..Policy::default() });
     let report = report_of_calls(&desk, &[ANN, BOB]).await;
-    assert_eq!((report.calls, report.violations, &*report.safe_harbor[1].state), (1, 0, "no_evidence"));
-    assert!(report.note.starts_with("1 reported calls cannot be determined"), "{}", report.note);
+    assert_eq!((report.calls, report.violations, &*report.safe_harbor[1].state), (2, 0, "no_evidence"));
+    assert_eq!(report.undetermined_by_cause.into_iter().collect::<Vec<_>>(), [("checks_expired".into(), 1)]);
+}
+
+#[tokio::test]
+async fn a_call_from_before_the_history_is_undetermined() {
+    let desk = Desk::open().await;
+    clear_until(&desk, ANN, None).await;
+    let report = report_of_calls(&desk, &[ANN]).await;
+    assert_eq!((report.violations, report.undetermined_by_cause["before_history"]), (0, 1));
+    assert!(report.safe_harbor.iter().all(|requirement| requirement.state != "not_met"));
+}
+
+#[tokio::test]
+async fn a_backdated_opt_out_is_a_dated_amendment_in_the_report_the_export_and_the_evidence() {
+    let desk = with_history().await;
+    clear_until(&desk, ANN, None).await;
+    clear_until(&desk, BOB, None).await;
+    assert_eq!(report_of_calls(&desk, &[ANN, BOB]).await.violations, 0);
+    let by = Actor { at_ms: now_ms() + 1, ..Actor::default() };
+    let added = Outcome::of(words::SUPPRESSED).with("scope", "tenant").with("added_at", time(called_ms() - DAY_MS));
+    desk.audit.note(Some(DEFAULT_TENANT_ID), &by, Some(number(ANN)), &added);
+
+    let report = report_of_calls(&desk, &[BOB]).await;
+    assert_eq!((report.calls, report.amendments, violations(&report)), (2, 1, vec![(ANN, "opted_out")]));
+    let (violation, day) = (&report.first_violations[0], words::day(called_ms()));
+    assert_eq!((&*violation.verdict, &violation.amended_at), ("CLEAR", &time(by.at_ms)));
+    let export = desk.audit.export_violations(DEFAULT_TENANT_ID, day..=day, false).await.expect("started");
+    let csv = String::from_utf8(futures::TryStreamExt::try_concat(export.pieces).await.expect("whole")).expect("text");
+    assert!(csv.lines().count() == 2 && csv.contains(&violation.amended_at), "{csv}");
+
+    let evidence = desk.evidence(ANN).await.expect("evidence");
+    assert_eq!((evidence.calls, evidence.violations), (1, 1));
+    assert!(!evidence.html.contains(&BOB[2..]) && !evidence.proof.contains(&BOB[2..]));
 }

@@ -7,6 +7,7 @@ use dnc_core::erasure::Erased;
 use dnc_core::exemption::Exemption;
 use dnc_core::ids::{RegistryId, RequestId, ShardId, TenantId};
 use dnc_core::number::PhoneNumber;
+use dnc_core::past::NumberPast;
 use dnc_core::query::{By, Entry, ExemptionSearch, FoundExemption, Search, ShardAnswer, ShardQuery};
 use dnc_core::suppression::Removal;
 use dnc_proto::internal::{ExemptionDetails, SuppressionDetails};
@@ -229,6 +230,18 @@ impl Live {
             self.standing.push(entry);
         }
         Ok(((self.standing.len() - before) as u64, ended))
+    }
+
+    /// All opt-outs and exemptions that a number has had.
+    pub fn past(&self, tenant: TenantId, number: PhoneNumber) -> NumberPast {
+        let entries = self.standing.iter().chain(&self.removed);
+        let entries = entries.filter(|it| (it.number, it.suppression.tenant) == (number, tenant)).cloned();
+        let exemptions = self.exemptions.get(&number).into_iter().flatten().filter(|(it, _)| it.tenant == tenant);
+        NumberPast {
+            listed: Vec::new(),
+            opt_outs: entries.map(|it| (it.registry, it.suppression, it.removal)).collect(),
+            exemptions: exemptions.cloned().collect(),
+        }
     }
 
     /// Answers a question; none if it is about something else.

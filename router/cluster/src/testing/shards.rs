@@ -9,6 +9,8 @@ use dnc_core::counts::Counts;
 use dnc_core::feed::{FeedEntry, FeedPage, Topic};
 use dnc_core::ids::{Position, RequestId, ShardId, TenantId, VersionId};
 use dnc_core::journal::{JournalEntry, JournalPage};
+use dnc_core::number::PhoneNumber;
+use dnc_core::past::{NumberPast, PastPage, PastQuery};
 use dnc_core::query::{ShardAnswer, ShardQuery};
 use jiff::civil::Date;
 
@@ -118,6 +120,19 @@ impl Shards {
                 let mut page = feed.map(|(_, page)| page.clone()).unwrap_or_default();
                 page.entries.retain(|(end, _)| after.is_some_and(|after| *end > after.max(page.begin)));
                 Some(ShardAnswer::Feed(page))
+            }
+            ShardQuery::Past(PastQuery { tenant, numbers, versions }) => {
+                let blocks = |version: VersionId| self.versions.get(&(shard, version));
+                let past = |number: &PhoneNumber| {
+                    let lists = |version: &VersionId| {
+                        blocks(*version)
+                            .and_then(|all| all.get(&number.block()))
+                            .is_some_and(|it| it.contains(number.line()))
+                    };
+                    let listed = versions.iter().map(|(_, version)| *version).filter(lists).collect();
+                    NumberPast { listed, ..self.live.past(*tenant, *number) }
+                };
+                Some(ShardAnswer::Past(PastPage { numbers: numbers.iter().map(past).collect(), ..PastPage::default() }))
             }
             other => self.live.answer(shard, other),
         }

@@ -97,12 +97,12 @@ export default function load(page, changed) {
   }
 
   /** @param {Fields} fields */
-  function tryOut({ list_date, covers, everywhere, add }) {
+  function tryOut({ covers, everywhere, add, ...fields }) {
     if (loading.busy) return;
     loading.clear();
     const query = {
       registry,
-      list_date,
+      ...fields,
       covers: covers
         .split(/[\s,]+/)
         .filter(Boolean)
@@ -127,6 +127,8 @@ export default function load(page, changed) {
       dropZone('Drop or choose list files. A dry run comes first.', files, take),
       field('List date', 'list_date', { type: 'date' }),
       field('Area codes covered', 'covers', { hint: 'from the file' }),
+      field('Phone columns', 'csv_column', { hint: 'detected' }),
+      field('Default country code', 'default_country', { hint: 'as the registry' }),
       field('Covers all area codes', 'everywhere', { type: 'checkbox' }),
       field('Add to the current list', 'add', { type: 'checkbox' }),
       submit('Dry run'),

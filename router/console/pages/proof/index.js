@@ -1,10 +1,11 @@
 // Proof: the history of a number, and the proof of each record.
 
 import { call } from '../../api.js';
-import { download } from '../../files.js';
-import { day, pairs, time, words } from '../../format.js';
+import { download, save } from '../../files.js';
+import { day, pairs, some, time, words } from '../../format.js';
 import { session } from '../../session.js';
 import { button, card, field, folded, form, hint, html, note, outcome, row, submit, table } from '../../ui.js';
+import calls from './calls.js';
 import report from './report.js';
 
 /** @param {Api.AuditRecord} it */
@@ -21,6 +22,7 @@ function details(it) {
     by: it.checked_by,
     key: it.key,
     ...it.details,
+    missing_fields: '',
     entry_id: '',
     added_at: '',
   });
@@ -41,6 +43,20 @@ export default function proof(page) {
       signal,
     }),
   );
+  const evidence = page.task(async (signal, /** @type {Query} */ query) => {
+    const it = await call('GET /api/v1/dnc/audit/evidence', { query, signal, seconds: 600 });
+    const name = `evidence-${String(query.phone_number).replace(/\D/g, '')}`;
+    return [
+      note(
+        it.violations || it.undetermined || it.omissions.length ? 'warn' : 'info',
+        `${some(it.calls, 'call')}, ${some(it.violations, 'violation')}, ${it.undetermined} undetermined. ${it.omissions.join('; ')}`,
+      ),
+      row(
+        button('Download the page', () => save(`${name}.html`, it.html)),
+        button('Download its proofs', () => save(`${name}.json`, it.proof)),
+      ),
+    ];
+  });
   log.run();
   if (first.phone_number) history.run(first);
 
@@ -61,6 +77,12 @@ export default function proof(page) {
       },
     ),
     cursor ? row(button('Next page', () => history.run({ ...query, cursor }))) : '',
+    form(
+      (fields) => evidence.run({ ...query, ...fields, cursor: '' }),
+      field("Consumer's time zone", 'time_zone', { hint: 'America/New_York', required: true }),
+      submit('Prepare evidence'),
+    ),
+    outcome(evidence, (it) => it),
   ];
   const search = form(
     (fields) => history.run(fields),
@@ -74,7 +96,7 @@ export default function proof(page) {
       html`<p>On any machine, run <code>dnc audit verify FILE --public-key KEY-FILE</code>. Keep a copy of the audit log's public key in your own records:</p>`,
       hint(html`<code>${key}</code>`),
     ]);
-  const compliance = report(page);
+  const [compliance, callLog] = [report(page), calls(page)];
   return () => [
     log.value?.open === false ? note('warn', 'The audit log is not enabled, so nothing is being recorded.') : '',
     log.value?.open && log.value.policy.recording === 'off'
@@ -83,11 +105,12 @@ export default function proof(page) {
     log.value?.problem ? note('warn', log.value.problem) : '',
     card(
       'Number history',
-      html`<div @input=${() => history.clear()}>${search}</div>`,
+      html`<div @input=${() => [history, evidence].map((it) => it.clear())}>${search}</div>`,
       outcome(history, records),
       outcome(proving),
       log.value?.public_key && verifying(log.value.public_key),
     ),
     card('Compliance report', compliance()),
+    card('Import calls', callLog()),
   ];
 }

@@ -11,10 +11,11 @@ const ROUTE = 'GET /api/v1/dnc/reports/compliance';
 const findings = (audit) => [
   table('Safe harbor', audit.safe_harbor, {
     Requirement: (it) => it.requirement,
-    State: (it) => badge(it.state === 'met' ? 'info' : it.state === 'not_met' ? 'bad' : '', words(it.state)),
+    State: (it) => badge(it.state === 'met' ? 'info' : it.state === 'not_met' ? 'bad' : '', words(it.state.replace('no_evidence', 'cannot be determined'))),
     Evidence: (it) => it.evidence,
   }),
-  audit.gaps.slice(0, 20).map((gap) => note('warn', gap.message)),
+  audit.omissions.map((it) => note('warn', `This report may be incomplete: ${it}.`)),
+  audit.gaps.slice(0, 20).map((gap) => hint(gap.message)),
   table('Violations', audit.first_violations, {
     Called: (it) => time(it.called_at),
     Number: (it) => it.phone_number,
@@ -25,11 +26,17 @@ const findings = (audit) => [
 
 /** @param {Page} page */
 export default function report(page) {
-  const asking = (/** @type {Query} */ query) => ({ query: { ...query, audit_time_s: 60 }, seconds: 90 });
+  const asking = (/** @type {Query} */ query) => ({ query: { ...query, audit_time_s: 600 }, seconds: 630 });
   const made = page.task((signal, /** @type {Query} */ query) => call(ROUTE, { ...asking(query), signal }));
   const saving = page.task((signal, /** @type {Api.Period} */ { start_date, end_date }) =>
     download(`report-${start_date}-${end_date}.html`, ROUTE, {
       ...asking({ start_date, end_date, format: 'html' }),
+      signal,
+    }),
+  );
+  const exporting = page.task((signal, /** @type {Api.Period} */ { start_date, end_date }) =>
+    download(`violations-${start_date}-${end_date}.csv`, 'GET /api/v1/dnc/reports/violations/export', {
+      query: { start_date, end_date },
       signal,
     }),
   );
@@ -46,11 +53,12 @@ export default function report(page) {
         'UNKNOWN results': count(it.unknown),
         'Calls reported': count(audit?.calls),
         Violations: count(audit?.violations),
+        Undetermined: count(audit?.undetermined),
       }),
       audit
         ? findings(audit)
         : note('warn', `Violations could not be determined: ${it.audit?.note || 'there is no audit log'}`),
-      row(button('Download the full report', () => saving.once(it.period))),
+      row(button('Download the full report', () => saving.once(it.period)), audit?.violations ? button('Export all violations', () => exporting.once(it.period)) : ''),
     ];
   }
   const period = form(
@@ -59,5 +67,5 @@ export default function report(page) {
     field('End date', 'end_date', { type: 'date', value: day(), required: true }),
     submit('Show the report'),
   );
-  return () => [period, outcome(made, view), outcome(saving)];
+  return () => [period, outcome(made, view), outcome(saving), outcome(exporting)];
 }

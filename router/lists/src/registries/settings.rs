@@ -2,10 +2,10 @@
 //! by its name.
 
 use dnc_core::exemption::Months;
-use dnc_core::failure::Invalid;
+use dnc_core::failure::{Invalid, MAX_ID_BYTES};
 use dnc_core::place::Place;
 use dnc_core::place::Regions;
-use dnc_core::registry::{Fetch, Guard, Reading, RegistryKind, Schedule as Stored, Settings};
+use dnc_core::registry::{Fetch, Guard, Reading, RegistryKind, Schedule as Stored, Settings, Subscription};
 use dnc_core::tenant::AreaSet;
 use dnc_files::Mapping;
 use dnc_proto::v1;
@@ -82,12 +82,22 @@ pub fn lay_over(base: &Settings, given: &v1::RegistrySettings, kind: RegistryKin
         rate_limit: bounded("rate_limit", given.rate_limit, base.rate_limit, 1, MAX_RATE)?,
         sync_adds: sync_adds(given.sync_adds.unwrap_or(base.sync_adds), kind)?,
         waivers: base.waivers.clone(),
+        subscription: Subscription {
+            account: short_text("subscription_account", &given.subscription_account, &base.subscription.account)?,
+            accessed_by: short_text("accessed_by", &given.accessed_by, &base.subscription.accessed_by)?,
+            campaign: short_text("campaign", &given.campaign, &base.subscription.campaign)?,
+        },
     };
     follow_place(base, given, kind, &mut settings);
     match &given.waivers {
         Some(given) => Ok(Settings { waivers: waivers::read(&given.waivers, kind, &settings)?, ..settings }),
         None => Ok(settings),
     }
+}
+
+fn short_text(field: &'static str, given: &Option<String>, base: &str) -> Result<String, Invalid> {
+    let text = given.as_deref().unwrap_or(base);
+    Invalid::limit(field, text, MAX_ID_BYTES).map(|()| text.to_owned())
 }
 
 /// Values that are still the defaults of the old country become those of the new one, such as after a change of `default_country`.

@@ -3,10 +3,10 @@
 
 use anyhow::{Result, bail, ensure};
 use dnc_core::exemption::Ground;
+use dnc_files::plain_name;
 use dnc_proto::v1::GrantExemptionRequest;
 
 use super::exemptions::ReadOptions;
-use super::mapping::plain;
 
 /// Names of the phone column. The first two are preferred.
 const PHONE: [&str; 9] = [
@@ -43,7 +43,7 @@ pub enum Column {
 
 /// The meaning of each column of a header.
 pub fn of(names: &[String], asked: &ReadOptions) -> Result<Vec<Column>> {
-    let mut plain_names: Vec<String> = names.iter().map(|name| plain(name)).collect();
+    let mut plain_names: Vec<String> = names.iter().map(|name| plain_name(name)).collect();
     // Before any name is shown: without a header, they are the names and numbers of people.
     let has_number = names.iter().any(|name| name.bytes().filter(u8::is_ascii_digit).count() >= 7);
     const NO_HEADER: &str = "the first line must name the columns, such as phone_number,purchase_date";
@@ -55,7 +55,7 @@ pub fn of(names: &[String], asked: &ReadOptions) -> Result<Vec<Column>> {
             is_field,
             "--column: the field must be one that an exemption file has, such as phone_number or purchase_date"
         );
-        let Some(at) = names.iter().position(|name| plain(name) == plain(&mapping.column)) else {
+        let Some(at) = names.iter().position(|name| plain_name(name) == plain_name(&mapping.column)) else {
             bail!("--column: the file has no column {:?}", mapping.column);
         };
         plain_names[at].clone_from(&mapping.field);
@@ -64,10 +64,10 @@ pub fn of(names: &[String], asked: &ReadOptions) -> Result<Vec<Column>> {
         plain_names.iter().any(|name| PHONE.contains(&name.as_str())),
         "{NO_HEADER}; for other names, pass --column phone_number=NAME"
     );
-    if let Some(unknown) = asked.ignored.iter().find(|name| !plain_names.contains(&plain(name))) {
+    if let Some(unknown) = asked.ignored.iter().find(|name| !plain_names.contains(&plain_name(name))) {
         bail!("--ignore-column {unknown:?}: the file has no such column");
     }
-    let is_ignored = |name: &str| !name.is_empty() && asked.ignored.iter().any(|ignored| plain(ignored) == name);
+    let is_ignored = |name: &str| !name.is_empty() && asked.ignored.iter().any(|ignored| plain_name(ignored) == name);
     let has_usual_phone = plain_names.iter().any(|name| PHONE[..2].contains(&name.as_str()) && !is_ignored(name));
     let phones = if has_usual_phone { &PHONE[..2] } else { &PHONE[..] };
     // Outside an address, a state may be a status.
@@ -130,6 +130,9 @@ impl Column {
                 "expiresat" => Self::Field(|one| &mut one.expires_at),
                 "proof" => Self::Field(|one| &mut one.proof),
                 "proofsha256" => Self::Field(|one| &mut one.proof_sha256),
+                "consumername" => Self::Field(|one| &mut one.consumer_name),
+                "consentpurpose" | "goods" => Self::Field(|one| &mut one.purpose),
+                "consentrequest" => Self::Field(|one| &mut one.consent_request),
                 "notes" => Self::Field(|one| &mut one.notes),
                 "grantedby" => Self::Field(|one| &mut one.granted_by),
                 "source" => Self::Field(|one| &mut one.source),

@@ -7,16 +7,15 @@ use dnc_core::failure::MAX_ID_BYTES;
 use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::suppression::MAX_TEXT;
 use dnc_files::spreadsheet::original;
-use dnc_files::{Dates, LineError, is_placeholder_date};
+use dnc_files::{Dates, LineError, is_placeholder_date, plain_name};
 
-use super::mapping::plain;
 use super::opt_outs::Line;
 use super::{ColumnMapping, MAX_DATES};
 use crate::suppress::{Addition, read_addition, requested};
 
 /// Each field, its own name, and other names that CRMs and dialers use for it. A name such as `Date` or `Created` is not a request
 /// date: it may be when the contact was created, and too early a date would keep exemptions that the opt-out ends.
-const NAMES: [(Field, &str, &str); 11] = [
+const NAMES: [(Field, &str, &str); 14] = [
     (
         Field::RequestedAt,
         "requested_at",
@@ -34,6 +33,9 @@ const NAMES: [(Field, &str, &str); 11] = [
     (Field::ExpiresAt, "expires_at", ""),
     (Field::Scope, "scope", ""),
     (Field::Origin, "origin", ""),
+    (Field::Custom("seller"), "seller", ""),
+    (Field::Custom("telemarketer"), "telemarketer", ""),
+    (Field::Custom("goods"), "goods", ""),
 ];
 /// Columns that hold either yes and no, or the date of the request.
 const FLAG_OR_DATE: &str = "optout optedout unsubscribed dnc donotcall";
@@ -53,6 +55,8 @@ enum Field {
     ExpiresAt,
     Scope,
     Origin,
+    /// A custom field of this name.
+    Custom(&'static str),
 }
 
 /// Why a column is read as a field. Of several columns for one field, the first kind wins.
@@ -88,13 +92,13 @@ impl Fields {
         columns.extend(FLAG_OR_DATE.split(' ').map(|name| (name.to_owned(), (Field::RequestedAt, Match::FlagOrDate))));
         for (field, own, others) in NAMES {
             columns.extend(others.split_whitespace().map(|name| (name.to_owned(), (field, Match::OtherName))));
-            columns.insert(plain(own), (field, Match::OwnName));
+            columns.insert(plain_name(own), (field, Match::OwnName));
         }
         for mapping in &mappings {
-            let Some((field, ..)) = NAMES.iter().find(|(_, own, _)| plain(own) == mapping.field) else {
+            let Some((field, ..)) = NAMES.iter().find(|(_, own, _)| plain_name(own) == mapping.field) else {
                 bail!("--column: the field must be one of {}", NAMES.map(|(_, own, _)| own).join(", "));
             };
-            columns.insert(plain(&mapping.column), (*field, Match::Mapped));
+            columns.insert(plain_name(&mapping.column), (*field, Match::Mapped));
         }
         let (dates, headers, seen_dates) = (Dates::of(std::iter::empty()), BTreeSet::new(), BTreeMap::new());
         Ok(Self {
@@ -112,7 +116,7 @@ impl Fields {
 
     /// The field that a column is stored as.
     pub fn meaning(&self, column: &str) -> Option<&'static str> {
-        let (field, _) = self.columns.get(&plain(column)).filter(|(_, by)| *by != Match::FlagOrDate)?;
+        let (field, _) = self.columns.get(&plain_name(column)).filter(|(_, by)| *by != Match::FlagOrDate)?;
         NAMES.iter().find(|(known, ..)| known == field).map(|(_, own, _)| *own)
     }
 
@@ -142,6 +146,7 @@ impl Fields {
                 }
                 Field::Scope => &mut item.scope,
                 Field::Origin => &mut item.origin,
+                Field::Custom(name) => item.metadata.entry((*name).into()).or_default(),
             };
             text.clone_into(target);
         }
@@ -190,7 +195,7 @@ impl Fields {
 
     /// Ends the first pass. Returns warnings.
     pub(super) fn conclude(&mut self) -> Result<Vec<String>> {
-        let has = |column: &str| self.headers.iter().any(|header| plain(header) == plain(column));
+        let has = |column: &str| self.headers.iter().any(|header| plain_name(header) == plain_name(column));
         if let Some(missing) = self.mappings.iter().find(|it| !self.headers.is_empty() && !has(&it.column)) {
             bail!("--column: the file has no column {:?}", missing.column);
         }
@@ -209,7 +214,7 @@ impl Fields {
                 .push(format!("{} names, notes or other cells are too long and are stored shortened", self.shortened));
         }
         let is_date = |name: &&String| {
-            let is_named_so = ["date", "time", "created"].iter().any(|word| plain(name).contains(word));
+            let is_named_so = ["date", "time", "created"].iter().any(|word| plain_name(name).contains(word));
             self.meaning(name).is_none() && (is_named_so || self.starting_with_date.contains(*name))
         };
         let has_date = !self.seen_dates.is_empty() || !self.usual.requested_at.is_empty();
@@ -236,7 +241,7 @@ impl Fields {
     /// Each cell of a line that has a value for a field.
     fn filled<'a>(&self, line: &'a Line) -> impl Iterator<Item = (Field, Match, &'a str)> {
         line.cells.iter().filter(|(name, text)| !name.is_empty() && !text.is_empty()).filter_map(|(name, text)| {
-            let &(field, by) = self.columns.get(&plain(name))?;
+            let &(field, by) = self.columns.get(&plain_name(name))?;
             let is_flag = by == Match::FlagOrDate && text.bytes().filter(u8::is_ascii_digit).count() < 4;
             let is_absent = is_flag || (field == Field::RequestedAt && is_placeholder_date(text));
             (!is_absent).then(|| (field, by, original(text)))
@@ -266,7 +271,7 @@ impl Fields {
 /// How much of a cell is stored. A column that is named like the field is never shortened: its row is invalid instead.
 fn kept_bytes(field: Field, by: Match) -> usize {
     match (field, by) {
-        (Field::RequestedAt, _) => MAX_ID_BYTES,
+        (Field::RequestedAt | Field::Custom(_), _) => MAX_ID_BYTES,
         (Field::FirstName | Field::LastName, _) => MAX_TEXT,
         (_, Match::OwnName) => usize::MAX,
         (Field::AddedBy, _) => MAX_ID_BYTES,

@@ -7,15 +7,13 @@
 mod exemption_columns;
 pub mod exemptions;
 mod fields;
-mod mapping;
 pub mod opt_outs;
-mod rejects;
 pub mod replace;
 pub mod upload;
 
+pub use dnc_files::{ColumnMapping, RejectTable};
+
 pub use self::fields::Fields;
-pub use self::mapping::ColumnMapping;
-pub use self::rejects::RejectTable;
 
 /// How many invalid lines are named.
 const NAMED: usize = 20;

@@ -149,7 +149,7 @@ mod tests {
 
     fn items(text: &str, mappings: &[&str]) -> Result<(Survey, Vec<Addition>)> {
         let usual = Addition { reason: "usual".into(), added_by: "job".into(), ..Addition::default() };
-        let mut fields = Fields::new(usual, mappings.iter().map(|text| text.parse()).collect::<Result<_>>()?, NOW_MS)?;
+        let mut fields = Fields::new(usual, mappings.iter().map(|text| text.parse().unwrap()).collect(), NOW_MS)?;
         let survey =
             survey("numbers.csv", Cursor::new(text), &Options::default(), Some(&mut fields), &mut |_, _| Ok(()))?;
         Ok((survey, lines(text)?.iter().map(|line| fields.item(line)).collect()))

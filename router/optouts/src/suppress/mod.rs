@@ -51,7 +51,6 @@ pub use self::error::{Error, Fault};
 pub use self::import::MAX_PIECE;
 pub use self::records::Records;
 pub use self::room::BulkRoom;
-pub(crate) use self::text::csv_line;
 pub use self::text::{Format, Reader, read as read_entry};
 // What callers ask, by the names that it has here.
 pub use dnc_proto::v1::{

@@ -8,7 +8,7 @@ use dnc_core::failure::Invalid;
 use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::suppression::Suppression as Kept;
-use dnc_files::spreadsheet::{harmless, original};
+use dnc_files::spreadsheet::{csv_line, harmless, original};
 use dnc_files::text_of;
 use dnc_proto::v1::Suppression;
 use serde_json::{Map, Value};
@@ -208,12 +208,6 @@ pub fn read(mut shown: Suppression, tenant: TenantId) -> Result<(PhoneNumber, Ke
 /// Refuses a time that has not come: an entry from the future could not be removed until then.
 fn past(field: &'static str, time_ms: u64, now_ms: u64) -> Result<(), Invalid> {
     if time_ms > now_ms + MAX_AHEAD_MS { Err(Invalid::new(field, "must not be in the future")) } else { Ok(()) }
-}
-
-pub(crate) fn csv_line(cells: impl Iterator<Item = impl AsRef<[u8]>>) -> Vec<u8> {
-    let mut writer = csv::WriterBuilder::new().buffer_capacity(512).from_writer(Vec::new());
-    writer.write_record(cells).expect("memory takes all, and there is one line");
-    writer.into_inner().expect("memory takes all")
 }
 
 fn csv_cells(record: &[u8], delimiter: u8) -> Result<Vec<String>, String> {

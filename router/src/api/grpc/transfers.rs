@@ -1,7 +1,7 @@
 //! Streaming RPCs other than checks: imports, exports, backups and subscriptions.
 
 use dnc_admin::backup;
-use dnc_audit::Reader;
+use dnc_audit::{Export, Reader};
 use dnc_cluster::actor;
 use dnc_core::failure::Invalid;
 use dnc_core::ids::TenantId;
@@ -36,8 +36,15 @@ impl Call {
         request: v1::ExportAuditRequest,
     ) -> Result<Responses<v1::ExportAuditResponse>> {
         let (format, reader) = (request.format.parse()?, Reader::of(tenant, &self.principal()?));
-        let chunks = self.audit.export(reader, request.filter.unwrap_or_default(), format).await?;
-        Ok(chunks.map_ok(|chunk| v1::ExportAuditResponse { chunk }).map_err(|why| status(&why)).boxed())
+        Ok(exported(self.audit.export(reader, request.filter.unwrap_or_default(), format).await?))
+    }
+
+    pub async fn export_violations(
+        &self,
+        tenant: TenantId,
+        request: v1::ExportViolationsRequest,
+    ) -> Result<Responses<v1::ExportAuditResponse>> {
+        Ok(exported(self.violations_file(tenant, request).await?))
     }
 
     pub async fn export_suppressions(
@@ -93,6 +100,15 @@ impl Call {
         let (backups, v1::RestoreBackupRequest { place, name, confirm }) = (self.backups_at(&request.place)?, request);
         Ok(backup_events(async move |progress| backups.restore(&place, &name, confirm, &progress).await))
     }
+}
+
+fn exported(Export { omissions, pieces }: Export) -> Responses<v1::ExportAuditResponse> {
+    let first = futures::stream::iter([Ok(v1::ExportAuditResponse { chunk: Vec::new(), omissions })]);
+    first
+        .chain(
+            pieces.map_ok(|chunk| v1::ExportAuditResponse { chunk, omissions: Vec::new() }).map_err(|why| status(&why)),
+        )
+        .boxed()
 }
 
 fn backup_events<F>(work: impl FnOnce(backup::Progress) -> F + Send + 'static) -> Responses<v1::BackupEvent>

@@ -8,9 +8,9 @@ use prost::bytes::Bytes;
 use tonic::Streaming;
 
 use crate::api::operations::{Call, Result};
-use crate::api::upload::{UploadError, receive};
+use crate::api::upload::{UploadError, receive, record_calls};
 
-/// Reads the header and stores the file. The three requests have the same shape but no common type.
+/// Reads the header and stores the file. The requests have the same shape but no common type.
 macro_rules! header_and_file {
     ($call:expr, $parts:expr, $module:ident) => {{
         use v1::$module::Part;
@@ -44,6 +44,15 @@ impl Call {
     ) -> Result<v1::UploadResult> {
         let (header, file) = header_and_file!(self, parts, upload_removals_request);
         Ok(self.suppressions.upload_removals(tenant, header, file).await?)
+    }
+
+    pub async fn upload_calls(
+        &self,
+        tenant: TenantId,
+        mut parts: Streaming<v1::UploadCallsRequest>,
+    ) -> Result<v1::UploadResult> {
+        let (header, file) = header_and_file!(self, parts, upload_calls_request);
+        record_calls(self, tenant, header, file).await
     }
 
     pub async fn upload_exemptions(

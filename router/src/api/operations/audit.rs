@@ -27,6 +27,14 @@ impl Call {
         Ok(self.audit.prove(Reader::of(tenant, &self.principal()?), request).await?)
     }
 
+    pub async fn get_evidence(&self, tenant: TenantId, request: v1::EvidenceRequest) -> Result<v1::NumberEvidence> {
+        Ok(self.audit.evidence(tenant, request).await?)
+    }
+
+    pub async fn index_audit(&self, _: v1::IndexAuditRequest) -> Result<v1::AuditIndex> {
+        Ok(self.audit.index().await?)
+    }
+
     pub async fn verify_audit(&self, _: v1::VerifyAuditRequest) -> Result<v1::AuditVerification> {
         Ok(self.audit.verify().await?)
     }

@@ -9,6 +9,10 @@ impl Call {
         Ok(self.operators.status().await)
     }
 
+    pub async fn confirm_clock(&self, request: v1::ConfirmClockRequest) -> Result<v1::ConfirmedClock> {
+        Ok(self.operators.confirm_clock(request).await?)
+    }
+
     pub async fn list_nodes(&self, _: v1::ListNodesRequest) -> Result<v1::ClusterNodes> {
         Ok(self.operators.nodes().await)
     }

@@ -85,6 +85,7 @@ fn message(found: &Found) -> v1::TenantSettings {
         exemption_sources: tenant.options.exemption_sources.iter().map(source).collect(),
         suspended,
         require_tenant: tenant.options.require_tenant,
+        company_name: tenant.options.company_name.clone(),
         notes,
     }
 }

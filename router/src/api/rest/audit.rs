@@ -4,7 +4,7 @@ use axum::body::Body as HttpBody;
 use axum::extract::State as Shared;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
-use dnc_audit::{Format, Reader};
+use dnc_audit::{Export, Format, Reader};
 use dnc_core::failure::Invalid;
 use dnc_proto::v1;
 use serde::Deserialize;
@@ -20,6 +20,9 @@ use crate::api::state::State;
 
 /// The header that names the witnesses which have not signed a proof.
 const MISSING_WITNESSES: &str = "dnc-missing-witnesses";
+
+/// The header that says why a file may lack records.
+const OMISSIONS: &str = "dnc-omissions";
 
 /// Parameters of an export.
 #[derive(Deserialize, IntoParams)]
@@ -107,7 +110,7 @@ async fn prove(
 
 /// Exports audit records as a file.
 ///
-/// If the export fails partway, the response ends without its final HTTP chunk.
+/// The header `dnc-omissions` says why the file may lack records. If the export fails partway, the response ends without its final HTTP chunk.
 #[utoipa::path(
     get,
     path = "/api/v1/dnc/audit/export",
@@ -131,10 +134,16 @@ async fn export(
     let ExportParams { phone_number, from, until, call_id, verdict, kind, cluster, format } = params;
     let filter = v1::AuditFilter { phone_number, from, until, call_id, verdict, kind, cluster };
     let format: Format = format.parse().map_err(|why: Invalid| Problem::field("format", &why))?;
-    let pieces = state
+    let export = state
         .audit
         .export(Reader::of(tenant, &call.principal().map_err(parameter_problem)?), filter, format)
         .await
         .map_err(Problem::in_parameters)?;
-    Ok(([(CONTENT_TYPE, format.media_type())], HttpBody::from_stream(pieces)).into_response())
+    Ok(download(export, format))
+}
+
+/// A file, with what it may lack in a header.
+pub fn download(Export { omissions, pieces }: Export, format: Format) -> Response {
+    let omissions = (!omissions.is_empty()).then(|| [(OMISSIONS, omissions.join("; "))]);
+    ([(CONTENT_TYPE, format.media_type())], omissions, HttpBody::from_stream(pieces)).into_response()
 }

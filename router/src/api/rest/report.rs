@@ -12,7 +12,7 @@ use utoipa_axum::routes;
 
 use super::openapi::TenantHeader;
 use super::problem::{Problem, parameter_problem};
-use super::read::Params;
+use super::read::{Params, Tenant};
 use crate::api::operations::Call;
 use crate::api::state::State;
 
@@ -44,7 +44,7 @@ pub struct ComplianceParams {
 
 /// The routes of what takes long.
 pub fn long_routes() -> OpenApiRouter<State> {
-    OpenApiRouter::new().routes(routes!(compliance))
+    OpenApiRouter::new().routes(routes!(compliance)).routes(routes!(export_violations))
 }
 
 /// Returns the compliance report for a period: checks, reported calls without a valid CLEAR check, and list ages.
@@ -71,5 +71,28 @@ pub async fn compliance(call: Call, Params(params): Params<ComplianceParams>) ->
         return Ok(Json(report).into_response());
     }
     let policy = [(CONTENT_SECURITY_POLICY, "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'")];
-    Ok((policy, Html(dnc_audit::html::page(&report))).into_response())
+    Ok((policy, Html(dnc_audit::report_page::page(&report))).into_response())
+}
+
+/// Exports all violations of a period as CSV.
+///
+/// The header `dnc-omissions` says why the file may lack calls. If the export fails partway, the response ends without its final HTTP chunk.
+#[utoipa::path(
+    get,
+    path = "/api/v1/dnc/reports/violations/export",
+    operation_id = "export_violations",
+    tag = "report",
+    params(v1::ExportViolationsRequest, TenantHeader),
+    responses(
+        (status = 200, description = "The violations, oldest first.", content((String = "text/csv"))),
+        (status = 409, description = "This router has no audit archive, or the archive is corrupt."),
+    )
+)]
+async fn export_violations(
+    call: Call,
+    Tenant(tenant): Tenant,
+    Params(request): Params<v1::ExportViolationsRequest>,
+) -> Result<Response, Problem> {
+    let export = call.violations_file(tenant, request).await.map_err(parameter_problem)?;
+    Ok(super::audit::download(export, dnc_audit::Format::Csv))
 }

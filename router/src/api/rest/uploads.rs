@@ -1,4 +1,4 @@
-//! Uploads of opt-out, removal and exemption files.
+//! Uploads of opt-out, removal and exemption files, and of call logs.
 
 use axum::Json;
 use axum::body::{Body, Bytes};
@@ -14,13 +14,14 @@ use super::problem::{Problem, parameter_problem};
 use super::read::{Params, Tenant, essence};
 use crate::api::operations::{self, Call};
 use crate::api::state::State;
-use crate::api::upload::{UploadError, receive};
+use crate::api::upload::{UploadError, receive, record_calls};
 
 pub fn routes() -> OpenApiRouter<State> {
     OpenApiRouter::new()
         .routes(routes!(upload_suppressions))
         .routes(routes!(upload_removals))
         .routes(routes!(upload_exemptions))
+        .routes(routes!(upload_calls))
 }
 
 /// The bytes of a file that is the body of a request.
@@ -122,4 +123,33 @@ pub async fn upload_exemptions(
 ) -> Result<(StatusCode, Json<v1::UploadResult>), Problem> {
     let file = receive(&call, &header.file_name, header.default_country, chunks(&headers, body)?).await;
     respond(call.exemptions.upload(tenant, header, file.map_err(parameter_problem)?).await)
+}
+
+/// Records the calls in a dialer's call log.
+///
+/// The body is the file: CSV or other delimited text, an Excel workbook, JSON, or one of these compressed. Invalid rows are
+/// skipped and returned. After an error, send the whole file again: no call counts twice.
+#[utoipa::path(
+    post,
+    path = "/api/v1/dnc/calls/upload",
+    operation_id = "upload_calls",
+    tag = "audit",
+    params(v1::UploadCallsHeader, TenantHeader),
+    request_body(content((Vec<u8> = "application/octet-stream"))),
+    responses(
+        (status = 200, description = "The calls were recorded, or the result of a dry run.", body = v1::UploadResult),
+        (status = 207, description = "Some rows were rejected.", body = v1::UploadResult),
+        (status = 409, description = "No audit log is open."),
+    )
+)]
+pub async fn upload_calls(
+    call: Call,
+    Tenant(tenant): Tenant,
+    Params(header): Params<v1::UploadCallsHeader>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<(StatusCode, Json<v1::UploadResult>), Problem> {
+    let file = receive(&call, &header.file_name, header.default_country, chunks(&headers, body)?).await;
+    let result = record_calls(&call, tenant, header, file.map_err(parameter_problem)?).await;
+    respond(Ok(result.map_err(parameter_problem)?))
 }

@@ -67,7 +67,7 @@ fn items_of(list: &str) -> impl Iterator<Item = &str> {
 }
 
 fn mappings(list: &str) -> Result<Vec<ColumnMapping>, Invalid> {
-    items_of(list).map(|item| item.parse().map_err(|why| Invalid::new("column", format!("{why}")))).collect()
+    items_of(list).map(|item| item.parse().map_err(|why: &str| Invalid::new("column", why))).collect()
 }
 
 /// Why a step failed, without the claim that nothing was changed, which does not hold for earlier steps.

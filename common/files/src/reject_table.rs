@@ -1,9 +1,7 @@
 //! The rows of a file that were not applied, as CSV that can be corrected and sent again.
 
-use dnc_files::REASON_COLUMN;
-use dnc_files::spreadsheet::{harmless, original};
-
-use crate::suppress::csv_line;
+use crate::REASON_COLUMN;
+use crate::spreadsheet::{csv_line, harmless, original};
 
 /// Rejected rows under their header, with the reason in the last column.
 #[derive(Debug, Default)]

@@ -1,0 +1,142 @@
+//! A segment of the index by number: for some blocks, which of them may hold a number.
+//!
+//! A number's hash selects a page, and leaves a 20-bit fingerprint in it, next to the position of the block. Each page is encrypted
+//! under the segment's secret, so a lookup reads one page, and the file reveals nothing once its [`SegmentKey`] is destroyed.
+
+use std::ops::Range;
+
+use ring::aead::{Aad, Nonce};
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use crate::block::cipher;
+
+const POSITION_BITS: u32 = 12;
+/// The most blocks in a segment.
+pub const MAX_BLOCKS: usize = 1 << POSITION_BITS;
+/// The mean count of entries in a page. One lookup in 512 then names a block that lacks the number.
+const PAGE_ENTRIES: u64 = 2_048;
+const AAD: &[u8] = b"dncidx1\n";
+
+/// Opens a segment.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct SegmentKey {
+    #[serde(with = "serde_bytes")]
+    secret: [u8; 32],
+    /// The end of each page in the file.
+    ends: Vec<u32>,
+    /// The log index of each block, ascending.
+    blocks: Vec<u64>,
+}
+
+/// Collects the numbers of blocks.
+pub struct SegmentBuilder {
+    key: SegmentKey,
+    pages: Vec<Vec<u32>>,
+}
+
+impl SegmentBuilder {
+    /// A segment for about this many records, with 32 random bytes that serve nothing else.
+    pub fn new(records: u64, secret: [u8; 32]) -> Self {
+        let pages = vec![Vec::new(); records.div_ceil(PAGE_ENTRIES).max(1) as usize];
+        Self { key: SegmentKey { secret, ends: vec![0; pages.len()], blocks: Vec::new() }, pages }
+    }
+
+    /// Adds a block with a higher index than those before. Panics beyond [`MAX_BLOCKS`].
+    pub fn add(&mut self, block: u64, numbers: impl Iterator<Item = u64>) {
+        assert!(self.key.blocks.len() < MAX_BLOCKS, "a segment has at most {MAX_BLOCKS} blocks");
+        let position = self.key.blocks.len() as u32;
+        self.key.blocks.push(block);
+        for number in numbers {
+            let (page, fingerprint) = self.key.locate(number);
+            self.pages[page].push(fingerprint << POSITION_BITS | position);
+        }
+    }
+
+    /// The file and its key.
+    pub fn finish(self) -> (Vec<u8>, SegmentKey) {
+        let Self { mut key, pages } = self;
+        let (cipher, mut file) = (cipher(&key.secret), Vec::new());
+        for (at, mut page) in pages.into_iter().enumerate() {
+            page.sort_unstable();
+            page.dedup();
+            let mut bytes: Vec<u8> = page.into_iter().flat_map(u32::to_be_bytes).collect();
+            cipher.seal_in_place_append_tag(nonce(at), Aad::from(AAD), &mut bytes).expect("a page is small");
+            file.extend(bytes);
+            key.ends[at] = u32::try_from(file.len()).expect("a segment has a few million records");
+        }
+        (file, key)
+    }
+}
+
+impl SegmentKey {
+    /// As it is stored, under another key.
+    pub fn encode(&self) -> Vec<u8> {
+        rmp_serde::to_vec_named(self).expect("memory takes all")
+    }
+
+    /// Reads it.
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
+        rmp_serde::from_slice(bytes).ok().filter(|key: &Self| !key.ends.is_empty() && key.ends.is_sorted())
+    }
+
+    /// The log indexes of the segment's blocks, ascending.
+    pub fn blocks(&self) -> &[u64] {
+        &self.blocks
+    }
+
+    /// The bytes of the file that a lookup of this number needs.
+    pub fn page(&self, number: u64) -> Range<u64> {
+        let (at, _) = self.locate(number);
+        at.checked_sub(1).map_or(0, |before| self.ends[before].into())..self.ends[at].into()
+    }
+
+    /// The blocks that certainly lack a number, given the bytes of its page. `None` if the page was modified.
+    pub fn blocks_without(&self, number: u64, mut page: Vec<u8>) -> Option<Vec<u64>> {
+        let (at, fingerprint) = self.locate(number);
+        let entries = cipher(&self.secret).open_in_place(nonce(at), Aad::from(AAD), &mut page).ok()?;
+        let mut lacks = vec![true; self.blocks.len()];
+        for entry in entries.as_chunks().0.iter().map(|bytes| u32::from_be_bytes(*bytes)) {
+            if entry >> POSITION_BITS == fingerprint {
+                *lacks.get_mut(entry as usize % MAX_BLOCKS)? = false;
+            }
+        }
+        Some(self.blocks.iter().zip(lacks).filter_map(|(block, lacks)| lacks.then_some(*block)).collect())
+    }
+
+    /// The page and the fingerprint of a number.
+    fn locate(&self, number: u64) -> (usize, u32) {
+        let hash = xxh3_64_with_seed(&number.to_be_bytes(), u64::from_be_bytes(self.secret.as_chunks().0[0]));
+        ((((hash >> 32) * self.ends.len() as u64) >> 32) as usize, hash as u32 >> POSITION_BITS)
+    }
+}
+
+fn nonce(page: usize) -> Nonce {
+    let mut nonce = [0; 12];
+    nonce[4..].copy_from_slice(&(page as u64).to_be_bytes());
+    Nonce::assume_unique_for_key(nonce)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lookup_never_excludes_a_block_with_the_number_and_excludes_nearly_all_others() {
+        let mut builder = SegmentBuilder::new(20_000, [7; 32]);
+        (0..20).for_each(|block| builder.add(100 + block, block * 1_000..(block + 1) * 1_000));
+        let (file, key) = builder.finish();
+        let key = SegmentKey::decode(&key.encode()).expect("a key");
+        let page = |number| file[key.page(number).start as usize..key.page(number).end as usize].to_vec();
+        let mut false_hits = 0;
+        for number in (0..20_000).step_by(20) {
+            let without = key.blocks_without(number, page(number)).expect("intact");
+            assert!(!without.contains(&(100 + number / 1_000)));
+            false_hits += 19 - without.len();
+        }
+        assert!(false_hits < 10, "{false_hits} in 1,000 lookups");
+        let mut changed = page(5);
+        changed[0] ^= 1;
+        assert_eq!(key.blocks_without(5, changed), None);
+    }
+}

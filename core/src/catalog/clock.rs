@@ -1,0 +1,130 @@
+//! The last time that the cluster was seen running, so that a clock that jumps ahead deletes nothing.
+//!
+//! Routers report the time every hour. A time more than a day after the last report is a jump, or a long downtime, which looks the
+//! same. Opt-outs and audit records do not expire until an operator confirms it or the clock is corrected.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Catalog, Decision, Refusal};
+use crate::release::TENANT_ISOLATION;
+
+const HOUR_MS: u64 = 3_600_000;
+const DAY_MS: u64 = 24 * HOUR_MS;
+/// The longest step that is not a jump.
+const MAX_STEP_MS: u64 = DAY_MS;
+/// The same before the first report, counted from the last list load.
+const MAX_FIRST_STEP_MS: u64 = 366 * DAY_MS;
+/// How long audit records and their keys are kept after a jump is confirmed, in case that was a mistake.
+pub const GRACE_MS: u64 = 7 * DAY_MS;
+
+/// What the cluster knows about its clock. Times are in milliseconds since 1970.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ClockRecord {
+    /// The last time that was accepted; 0 before the first.
+    pub seen_ms: u64,
+    /// The end of the grace period after the last confirmed jump.
+    pub grace_until_ms: u64,
+}
+
+impl ClockRecord {
+    /// Whether there is nothing to store.
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+impl Catalog {
+    /// The last trusted time, if this time is too far ahead of it.
+    pub fn clock_jump_from(&self, now_ms: u64) -> Option<u64> {
+        let loaded_ms = || {
+            let versions = self.registries.values().flat_map(|registry| registry.versions.values());
+            versions.map(|version| version.begun_ms).max().filter(|ms| *ms > 0)
+        };
+        let (last_ms, max_step_ms) = match self.clock.seen_ms {
+            0 => (loaded_ms()?, MAX_FIRST_STEP_MS),
+            seen_ms => (seen_ms, MAX_STEP_MS),
+        };
+        (self.level >= TENANT_ISOLATION && now_ms.saturating_sub(last_ms) > max_step_ms).then_some(last_ms)
+    }
+
+    /// The time up to which opt-outs may expire. Nothing expires during a restore, or just before the level that detects jumps.
+    pub fn trusted_ms(&self, now_ms: u64) -> u64 {
+        let is_rising = self.level < TENANT_ISOLATION && self.next_level().is_some();
+        if is_rising || self.restoring.is_some() { 0 } else { self.clock_jump_from(now_ms).unwrap_or(now_ms) }
+    }
+
+    /// Whether audit records may be deleted at this time.
+    pub fn may_delete_records(&self, now_ms: u64) -> bool {
+        self.trusted_ms(now_ms) == now_ms && now_ms >= self.clock.grace_until_ms
+    }
+
+    /// Whether a report of this time would change anything.
+    pub fn wants_clock(&self, now_ms: u64) -> bool {
+        let is_due = self.clock_jump_from(now_ms).is_none() && self.clock.seen_ms.abs_diff(now_ms) > HOUR_MS;
+        self.level >= TENANT_ISOLATION && self.restoring.is_none() && (is_due || self.lacks_history(now_ms))
+    }
+
+    fn lacks_history(&self, now_ms: u64) -> bool {
+        self.audit.log.is_some() && self.history.needs_restart(now_ms)
+    }
+
+    pub(super) fn observe_clock(&mut self, now_ms: u64, confirm: bool) -> Result<Decision, Refusal> {
+        self.check_level(TENANT_ISOLATION)?;
+        let (before, lacks_history) = (self.clock, self.lacks_history(now_ms));
+        if self.clock_jump_from(now_ms).is_some() {
+            if confirm {
+                self.clock = ClockRecord { seen_ms: now_ms, grace_until_ms: now_ms.saturating_add(GRACE_MS) };
+            }
+        } else if self.clock.seen_ms.abs_diff(now_ms) > HOUR_MS {
+            // An earlier time deletes nothing, and the next jump is measured from it.
+            let grace_until_ms = self.clock.grace_until_ms.min(now_ms.saturating_add(GRACE_MS));
+            self.clock = ClockRecord { seen_ms: now_ms, grace_until_ms };
+        }
+        if lacks_history {
+            self.history.restart(Some(now_ms));
+        }
+        self.revision += u64::from(lacks_history || self.clock != before);
+        Ok(Decision::Done { revision: self.revision })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::catalog::Change;
+    use crate::catalog::apply::founded;
+
+    const NOW: u64 = 20_000 * DAY_MS;
+    const LATER: u64 = NOW + 2_200 * DAY_MS;
+
+    fn observed(reports: &[(u64, bool)]) -> Catalog {
+        let mut catalog = Catalog { level: TENANT_ISOLATION, ..founded() };
+        for &(now_ms, confirm) in reports {
+            catalog.apply(Change::ObserveClock { now_ms, confirm });
+        }
+        catalog
+    }
+
+    #[test]
+    fn a_jump_is_not_trusted_however_often_it_is_reported_and_ends_when_the_clock_is_corrected() {
+        let catalog = observed(&[(NOW, false), (LATER, false), (LATER + 2 * HOUR_MS, false)]);
+        assert_eq!((catalog.trusted_ms(LATER), catalog.may_delete_records(LATER)), (NOW, false));
+        assert!(!catalog.wants_clock(LATER) && catalog.may_delete_records(NOW + HOUR_MS));
+    }
+
+    #[test]
+    fn after_a_confirmation_opt_outs_expire_and_records_get_a_grace_period() {
+        let days = (1..=7).map(|day| (LATER + day * DAY_MS, false));
+        let reports: Vec<_> = [(NOW, false), (LATER, true)].into_iter().chain(days).collect();
+        let confirmed = observed(&reports[..2]);
+        assert_eq!((confirmed.trusted_ms(LATER), confirmed.may_delete_records(LATER)), (LATER, false));
+        assert!(observed(&reports).may_delete_records(LATER + GRACE_MS));
+    }
+
+    #[test]
+    fn a_wrong_confirmation_does_not_disable_the_protection() {
+        let catalog = observed(&[(NOW, false), (LATER, true), (NOW + DAY_MS, false)]);
+        assert_eq!(catalog.clock_jump_from(LATER), Some(NOW + DAY_MS));
+    }
+}

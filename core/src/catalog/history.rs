@@ -1,0 +1,367 @@
+//! How to undo recent changes of the view, so that a reported call is judged by the lists and settings of its time.
+//!
+//! The history has a size limit, not an age limit. When it is full, the owner that uses the most loses its oldest step.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::Catalog;
+use crate::codec;
+use crate::ids::{RegistryId, RequestId, TenantId, VersionId};
+use crate::registry::{Extent, Registry, Settings};
+use crate::rule::Rule;
+use crate::shared_map::{Difference, SharedMap};
+use crate::tenant::{Tenant, TenantOptions, Tenants, Terms};
+use crate::view::View;
+
+/// The most encoded bytes of all steps. Part of the state machine: every voter must use the same value.
+const MAX_BYTES: u64 = 1 << 20;
+/// How far the clocks of two routers may differ. A step that is further ahead was dated by a wrong clock.
+const MAX_SKEW_MS: u64 = 300_000;
+
+/// The recent changes of the view.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct History {
+    /// Views are known from this time on, in milliseconds since 1970; none are known without it.
+    pub since_ms: Option<u64>,
+    /// A later start for each tenant that has lost a step of its own.
+    pub tenants_since_ms: BTreeMap<TenantId, u64>,
+    /// By the revision that the change created.
+    pub steps: SharedMap<u64, Arc<Step>>,
+}
+
+/// One change of the view.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Step {
+    /// The revision that it created.
+    pub revision: u64,
+    /// Its time, in milliseconds since 1970. No step has an earlier time than the one before it.
+    pub at_ms: u64,
+    /// The only tenant that it affects, if there is one.
+    pub tenant: Option<TenantId>,
+    /// Its encoded size.
+    pub bytes: u64,
+    /// The values that it replaced.
+    pub before: Vec<Replaced>,
+}
+
+/// A value as it was before a step.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "each variant is named after the field that it restores")]
+pub enum Replaced {
+    NoRegistry(RegistryId),
+    Settings(RegistryId, Box<Settings>),
+    Active(RegistryId, Option<VersionId>),
+    OnceCovered(RegistryId, Extent),
+    NotRetired(RegistryId),
+    NoTenant(TenantId),
+    Tenant(TenantId, Box<(Terms, TenantOptions)>),
+    NoRule(RequestId),
+    Rule(Box<Rule>),
+    Unconfirmed(bool),
+}
+
+/// The parts of a catalog that a view is made from.
+pub(super) struct ViewParts {
+    registries: BTreeMap<RegistryId, Registry>,
+    tenants: Tenants,
+    rules: SharedMap<RequestId, Arc<Rule>>,
+    unconfirmed: bool,
+}
+
+/// Identifies the view of one tenant at one time: the revision of the first step to undo.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Epoch(u64);
+
+impl Epoch {
+    /// The epoch of the catalog's current view.
+    pub const CURRENT: Epoch = Epoch(u64::MAX);
+}
+
+/// A view of the past.
+pub struct PastView {
+    /// A registry whose version has been deleted has no active version in it.
+    pub view: View,
+    /// The versions that were active and have been deleted.
+    pub deleted: Vec<(RegistryId, VersionId)>,
+}
+
+/// The times at which the view of one tenant changed.
+pub struct Timeline {
+    since_ms: Option<u64>,
+    /// The time and revision of each step, oldest first.
+    steps: Vec<(u64, u64)>,
+}
+
+impl History {
+    /// Whether there is nothing to store.
+    pub fn is_empty(&self) -> bool {
+        self.since_ms.is_none() && self.steps.is_empty()
+    }
+
+    /// Forgets everything before this time; without a time, everything.
+    pub(super) fn restart(&mut self, now_ms: Option<u64>) {
+        *self = History { since_ms: now_ms, ..History::default() };
+    }
+
+    /// Whether it has not started, or was dated by a clock that was ahead of this time.
+    pub fn needs_restart(&self, now_ms: u64) -> bool {
+        self.since_ms.is_none() || self.latest_ms() > now_ms.saturating_add(MAX_SKEW_MS)
+    }
+
+    /// The changes that affect a tenant.
+    pub fn timeline(&self, tenant: TenantId) -> Timeline {
+        let own = self.tenants_since_ms.get(&tenant).copied().unwrap_or(0);
+        let steps = self.steps.values().filter(|step| step.affects(tenant));
+        Timeline {
+            since_ms: self.since_ms.map(|since| since.max(own)),
+            steps: steps.map(|step| (step.at_ms, step.revision)).collect(),
+        }
+    }
+
+    fn latest_ms(&self) -> u64 {
+        self.steps.values().last().map(|step| step.at_ms).max(self.since_ms).unwrap_or(0)
+    }
+
+    fn push(&mut self, step: Step) {
+        self.steps.insert(step.revision, Arc::new(step));
+        let mut used: BTreeMap<Option<TenantId>, u64> = BTreeMap::new();
+        self.steps.values().for_each(|step| *used.entry(step.tenant).or_default() += step.bytes);
+        while used.values().sum::<u64>() > MAX_BYTES
+            && let Some((owner, bytes)) = used.iter_mut().max_by_key(|(_, bytes)| **bytes)
+        {
+            let Some(oldest) = self.steps.values().find(|step| step.tenant == *owner).cloned() else { break };
+            *bytes -= oldest.bytes;
+            self.steps.remove(&oldest.revision);
+            match oldest.tenant {
+                Some(tenant) => drop(self.tenants_since_ms.insert(tenant, oldest.at_ms)),
+                None => self.since_ms = self.since_ms.max(Some(oldest.at_ms)),
+            }
+        }
+    }
+}
+
+impl Step {
+    fn affects(&self, tenant: TenantId) -> bool {
+        self.tenant.is_none_or(|owner| owner == tenant)
+    }
+}
+
+impl Timeline {
+    /// The epoch of a time, unless the history does not reach back that far.
+    pub fn epoch(&self, at_ms: u64) -> Option<Epoch> {
+        let later = self.steps.get(self.steps.partition_point(|(step_ms, _)| *step_ms <= at_ms));
+        (at_ms >= self.since_ms?).then(|| later.map_or(Epoch::CURRENT, |(_, revision)| Epoch(*revision)))
+    }
+}
+
+impl ViewParts {
+    pub(super) fn of(catalog: &Catalog) -> Self {
+        Self {
+            registries: catalog.registries.clone(),
+            tenants: catalog.tenants.clone(),
+            rules: catalog.rules.clone(),
+            unconfirmed: is_unconfirmed(catalog),
+        }
+    }
+
+    fn replaced_in(&self, now: &Catalog) -> Vec<Replaced> {
+        let mut all = Vec::new();
+        for (&id, is) in &now.registries {
+            let Some(was) = self.registries.get(&id) else {
+                all.push(Replaced::NoRegistry(id));
+                continue;
+            };
+            if was == is {
+                continue;
+            }
+            // The source and its key have no effect on a verdict.
+            let settings = || Box::new(Settings { fetch: None, ..was.settings.clone() });
+            let covered = Some(was.once_covered()).filter(|covered| *covered != is.once_covered());
+            all.extend((was.settings != is.settings).then(|| Replaced::Settings(id, settings())));
+            all.extend((was.active != is.active).then_some(Replaced::Active(id, was.active)));
+            all.extend(covered.map(|covered| Replaced::OnceCovered(id, covered)));
+            all.extend((is.retired && !was.retired).then_some(Replaced::NotRetired(id)));
+        }
+        for Difference { key, before, now } in now.tenants.by_id().differences(self.tenants.by_id()) {
+            let judging = |tenant: &Arc<Tenant>| (tenant.terms.clone(), tenant.options.clone());
+            match before.map(judging) {
+                None => all.push(Replaced::NoTenant(*key)),
+                Some(was) if Some(&was) != now.map(judging).as_ref() => all.push(Replaced::Tenant(*key, Box::new(was))),
+                Some(_) => {}
+            }
+        }
+        for Difference { key, before, .. } in now.rules.differences(&self.rules) {
+            all.push(before.map_or(Replaced::NoRule(*key), |rule| Replaced::Rule(Box::new(Rule::clone(rule)))));
+        }
+        all.extend((self.unconfirmed != is_unconfirmed(now)).then_some(Replaced::Unconfirmed(self.unconfirmed)));
+        all
+    }
+}
+
+fn is_unconfirmed(catalog: &Catalog) -> bool {
+    catalog.restored.as_ref().is_some_and(|restored| restored.unconfirmed)
+}
+
+impl Catalog {
+    /// Adds the step for the change that was just applied.
+    pub(super) fn remember(&mut self, before: &ViewParts, tenant: Option<TenantId>, now_ms: u64) {
+        if self.history.needs_restart(now_ms) {
+            return self.history.restart(Some(now_ms));
+        }
+        let before = before.replaced_in(self);
+        if !before.is_empty() {
+            let at_ms = now_ms.max(self.history.latest_ms());
+            let step = Step { revision: self.revision, at_ms, tenant, bytes: 0, before };
+            self.history.push(Step { bytes: codec::encode(&step).len() as u64, ..step });
+        }
+    }
+
+    /// The retained versions that may have judged a tenant's checks in an epoch or later.
+    pub fn versions_since(&self, tenant: TenantId, epoch: Epoch) -> Vec<(RegistryId, VersionId)> {
+        let replaced =
+            self.history.steps.values().filter(|step| step.revision >= epoch.0).flat_map(|step| &step.before);
+        let earlier =
+            replaced.filter_map(|it| if let Replaced::Active(id, was) = it { Some((*id, (*was)?)) } else { None });
+        let active = self.registries.values().filter_map(|registry| Some((registry.id, registry.active?)));
+        let is_usable = |(id, version): &(RegistryId, VersionId)| {
+            let registry = self.registries.get(id).filter(|it| it.owner.is_none_or(|owner| owner == tenant));
+            registry.and_then(|it| it.versions.get(version)?.content()).is_some()
+        };
+        active.chain(earlier).filter(is_usable).collect::<BTreeSet<_>>().into_iter().collect()
+    }
+
+    /// The view that judged a tenant's checks in an epoch. `current` saves preparing rules that have not changed.
+    pub fn past_view(&self, tenant: TenantId, epoch: Epoch, current: &View) -> PastView {
+        let mut past = Catalog {
+            registries: self.registries.clone(),
+            tenants: self.tenants.get(&tenant).map(|tenant| Tenant::clone(tenant)).into_iter().collect(),
+            rules: self.rules.clone(),
+            ..Catalog::default()
+        };
+        let mut covered: BTreeMap<RegistryId, Extent> =
+            self.registries.iter().map(|(id, registry)| (*id, registry.once_covered())).collect();
+        let (mut unconfirmed, steps) = (is_unconfirmed(self), self.history.steps.values());
+        let later: Vec<_> = steps.filter(|step| step.revision >= epoch.0 && step.affects(tenant)).collect();
+        for replaced in later.into_iter().rev().flat_map(|step| &step.before).cloned() {
+            let mut restore = |id, change: &dyn Fn(&mut Registry)| past.registries.get_mut(&id).map(change);
+            match replaced {
+                Replaced::Settings(id, was) => drop(restore(id, &|it| it.settings = Settings::clone(&was))),
+                Replaced::Active(id, was) => drop(restore(id, &|it| it.active = was)),
+                Replaced::NotRetired(id) => drop(restore(id, &|it| it.retired = false)),
+                Replaced::NoRegistry(id) => drop(past.registries.remove(&id)),
+                Replaced::OnceCovered(id, was) => drop(covered.insert(id, was)),
+                Replaced::NoTenant(id) if id == tenant => past.tenants = Tenants::default(),
+                Replaced::Tenant(id, was) => {
+                    if let Some(is) = past.tenants.get(&id).cloned() {
+                        past.tenants.insert(Tenant { terms: was.0, options: was.1, ..Tenant::clone(&is) });
+                    }
+                }
+                Replaced::NoTenant(_) => {}
+                Replaced::NoRule(id) => drop(past.rules.remove(&id)),
+                Replaced::Rule(rule) => drop(past.rules.insert(rule.id, Arc::from(rule))),
+                Replaced::Unconfirmed(was) => unconfirmed = was,
+            }
+        }
+        let mut deleted = Vec::new();
+        for (id, registry) in &mut past.registries {
+            // Later versions must not count as something that the registry had covered.
+            registry.versions.retain(|version, _| Some(*version) == registry.active);
+            registry.given_up = covered.remove(id).unwrap_or_default();
+            if registry.is_consulted() && registry.active_version().is_none() {
+                deleted.extend(registry.active.map(|version| (*id, version)));
+            }
+        }
+        PastView { view: View { unconfirmed, ..View::after(&past, current) }, deleted }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::audit::Actor;
+    use crate::catalog::apply::founded;
+    use crate::catalog::{Change, NewRegistry};
+    use crate::registry::RegistryKind;
+    use crate::release::LEVEL;
+    use crate::rule::Pattern;
+    use crate::tenant::DEFAULT_TENANT_ID;
+
+    fn started() -> Catalog {
+        let mut catalog = Catalog { level: LEVEL, ..founded() };
+        catalog.apply(Change::OpenAudit { key: "k".into() });
+        catalog.apply(Change::ObserveClock { now_ms: 10, confirm: false });
+        catalog
+    }
+
+    fn apply_at(catalog: &mut Catalog, at_ms: u64, change: Change) {
+        catalog.apply(Change::Audited { by: Actor { at_ms, ..Actor::default() }, change: Box::new(change) });
+        catalog.apply(Change::Archived { through: u64::MAX });
+    }
+
+    fn rule(id: u128, tenant: TenantId, description: &str) -> Change {
+        let (pattern, description, author) = (Pattern::Exchange(555), description.into(), String::new());
+        Change::AddRule(Rule { id: RequestId(id), tenant: Some(tenant), pattern, description, author, created_ms: 0 })
+    }
+
+    fn view_at(catalog: &Catalog, at_ms: u64) -> Option<View> {
+        let epoch = catalog.history.timeline(DEFAULT_TENANT_ID).epoch(at_ms)?;
+        Some(catalog.past_view(DEFAULT_TENANT_ID, epoch, &View::default()).view)
+    }
+
+    #[test]
+    fn each_earlier_view_is_restored_for_its_time() {
+        let (mut catalog, mut views) = (started(), Vec::new());
+        let registry = RegistryId(catalog.next.registry + 1);
+        for (change, at_ms) in [
+            Change::CreateRegistry(NewRegistry::named("tx", RegistryKind::State)),
+            rule(1, DEFAULT_TENANT_ID, ""),
+            Change::UpdateRegistry {
+                registry,
+                edition: 1,
+                settings: Settings { enabled: false, ..Settings::default() },
+            },
+            Change::RemoveRule { rule: RequestId(1) },
+            Change::RetireRegistry { registry },
+        ]
+        .into_iter()
+        .zip((100..).step_by(100))
+        {
+            views.push((at_ms - 1, View { revision: 0, ..View::of(&catalog) }));
+            apply_at(&mut catalog, at_ms, change);
+        }
+        views.push((500, View { revision: 0, ..View::of(&catalog) }));
+        for (at_ms, view) in views {
+            assert_eq!(view_at(&catalog, at_ms), Some(view), "at {at_ms}");
+        }
+        assert_eq!(view_at(&catalog, 9), None);
+    }
+
+    #[test]
+    fn a_tenant_that_fills_the_history_loses_only_its_own_past() {
+        let mut catalog = started();
+        apply_at(&mut catalog, 20, Change::CreateTenant { name: "busy".into(), terms: Terms::default() });
+        let busy = catalog.tenant_named("busy").expect("created").id;
+        for at_ms in 100..1_200 {
+            apply_at(&mut catalog, at_ms, rule(1, busy, &"x".repeat(1_000)));
+            apply_at(&mut catalog, at_ms, Change::RemoveRule { rule: RequestId(1) });
+        }
+        assert!(catalog.history.steps.values().map(|step| step.bytes).sum::<u64>() <= MAX_BYTES);
+        assert!(catalog.history.timeline(busy).epoch(100).is_none() && view_at(&catalog, 10).is_some());
+    }
+
+    #[test]
+    fn a_change_without_a_time_or_from_a_clock_that_was_ahead_makes_the_past_unknown() {
+        let mut undated = started();
+        undated.apply(rule(1, DEFAULT_TENANT_ID, ""));
+        assert_eq!(view_at(&undated, 50), None);
+
+        let mut ahead = started();
+        apply_at(&mut ahead, u64::MAX / 2, rule(1, DEFAULT_TENANT_ID, ""));
+        ahead.apply(Change::ObserveClock { now_ms: 60, confirm: false });
+        assert_eq!((view_at(&ahead, 50), view_at(&ahead, 60).map(|view| view.rules.len())), (None, Some(1)));
+    }
+}

@@ -1,0 +1,180 @@
+//! The evidence for one number as a printable page. Pure.
+
+use dnc_core::hex;
+use dnc_core::ids::RequestId;
+use dnc_proof::merkle::sha256;
+
+use super::sentences::{Writer, basis, detail, formatted};
+use super::{Dossier, time_of};
+use crate::html::{LIMITS, TERMS, Table, document, escaped, paragraphs, table, thousands};
+use crate::report::findings::{Conclusion, Finding, OptOutStatus, ViolationKind};
+use crate::words;
+
+/// The page. `proof` is the file that goes with it.
+pub fn html(dossier: &Dossier, proof: &str) -> String {
+    let writer = Writer { zone: &dossier.zone, number: dossier.number };
+    let title = format!("Do Not Call records for {}", formatted(dossier.number));
+    let range = match (*dossier.times.start(), *dossier.times.end()) {
+        (0, u64::MAX) => "all records".into(),
+        (0, until) => format!("until {}", writer.time(until)),
+        (from, u64::MAX) => format!("from {}", writer.time(from)),
+        (from, until) => format!("{} to {}", writer.time(from), writer.time(until)),
+    };
+    let mut body = format!("<h1>{title}</h1>\n");
+    body += &paragraphs([
+        format!("Company: {}. Period: {range}.", dossier.company),
+        format!(
+            "Generated: {}. Times are in the time zone {}.",
+            writer.time(dnc_clock::now_ms()),
+            dossier.zone.iana_name().unwrap_or("UTC")
+        ),
+    ]);
+    body += &summary(dossier);
+    if !dossier.findings.is_empty() {
+        body += "<h2>Calls</h2>\n";
+        body.extend(dossier.findings.iter().map(|finding| call(dossier, finding, &writer)));
+    }
+    let rows = |wanted: &dyn Fn(&str) -> bool| {
+        let mut records: Vec<_> = dossier.records.values().filter(|record| wanted(&record.event)).collect();
+        records.sort_by_key(|record| time_of(record));
+        records
+            .into_iter()
+            .map(|it| vec![writer.time(time_of(it)), writer.event(it), it.id.clone()])
+            .collect::<Vec<_>>()
+    };
+    let (changes, head) = (rows(&|event| event != "check" && event != "call"), &["Time", "What happened", "Record"]);
+    let unlogged = unlogged(dossier, &writer);
+    if changes.is_empty() && unlogged.is_empty() {
+        body += "<h2>Opt-outs, consents and business relationships</h2>\n<p>None are on record.</p>\n";
+    }
+    let tables = [
+        Table { title: "Opt-outs, consents and business relationships, of any date", head, rows: changes },
+        Table {
+            title: "Entries that the system has, but that are not in the audit log and have no proof",
+            head: &["Time", "What happened"],
+            rows: unlogged,
+        },
+        Table { title: "Checks", head, rows: rows(&|event| event == "check") },
+    ];
+    body.extend(tables.iter().filter(|it| !it.rows.is_empty()).map(table));
+    body += &format!("<h2>Terms and limits</h2>\n{TERMS}<ul>\n{LIMITS}</ul>\n");
+    body += &format!(
+        "<h2>Verification</h2>\n<p>The accompanying proof file has the {} numbered records on this page, and proves that each \
+         is in the company's tamper-evident audit log. It does not prove that the log has no others. Verify it without access \
+         to the system:</p>\n<pre>dnc audit verify PROOF-FILE --public-key KEY-FILE</pre>\n\
+         <p>The proof file's SHA-256, and the signed checkpoint of the log:</p>\n<pre>{}\n\n{}</pre>\n",
+        dossier.records.len(),
+        hex(&sha256(proof.as_bytes())),
+        escaped(&dossier.checkpoint)
+    );
+    document(&title, &body)
+}
+
+fn summary(dossier: &Dossier) -> String {
+    let (calls, (violations, undetermined)) = (dossier.findings.len() as u64, dossier.counts());
+    let mut lines = vec![match calls {
+        0 => "No call to this number was reported for this period.".into(),
+        _ => format!(
+            "Calls reported: {}. Violations: {}. Cannot be determined: {}. CLEAR and scrubbed: {}.",
+            thousands(calls),
+            thousands(violations),
+            thousands(undetermined),
+            thousands(calls - violations - undetermined)
+        ),
+    }];
+    lines.extend(dossier.omissions.iter().map(|omission| format!("Incomplete: {omission}.")));
+    let class = match () {
+        () if violations > 0 => "bad",
+        () if undetermined > 0 || !dossier.omissions.is_empty() => "doubt",
+        () => "",
+    };
+    format!("<div class=\"box {class}\">\n<h3>Summary</h3>\n{}</div>\n", paragraphs(lines))
+}
+
+fn call(dossier: &Dossier, finding: &Finding, writer: &Writer<'_>) -> String {
+    let record = &dossier.records[&finding.record];
+    let (class, status, conclusion) = match finding.conclusion {
+        Conclusion::Compliant => ("", "CLEAR and scrubbed", None),
+        Conclusion::Violation(kind) => {
+            ("bad", "VIOLATION", Some(format!("This call is a violation: {}.", kind.explanation())))
+        }
+        Conclusion::Undetermined(doubt) => (
+            "doubt",
+            "cannot be determined",
+            Some(format!("This call cannot be determined, because {}.", doubt.explanation())),
+        ),
+    };
+    let mut lines: Vec<String> = conclusion.into_iter().collect();
+    if class != "doubt" || finding.check.is_none() {
+        lines.push(writer.at_call(record));
+    }
+    let opt_out = match finding.opt_out {
+        OptOutStatus::None => None,
+        OptOutStatus::Requested => Some(ViolationKind::AfterRequest),
+        OptOutStatus::InForce => Some(ViolationKind::OptedOut).filter(|_| !finding.verdict.is_opted_out()),
+    };
+    lines.extend(
+        opt_out
+            .filter(|kind| finding.conclusion != Conclusion::Violation(*kind))
+            .map(|kind| format!("Also, {}.", kind.explanation())),
+    );
+    lines.extend(finding.amendment.map(|(at_ms, id)| {
+        format!("Amended on {}: an opt-out from before the call was entered after the call had been reported (record {id}).", writer.time(at_ms))
+    }));
+    let mut lists = writer.lists(record);
+    if let Some(check) = finding.check.and_then(|id| dossier.records.get(&id)) {
+        lines.push(format!(
+            "The check for this call (record {}) was on {}. {}",
+            check.id,
+            writer.time(time_of(check)),
+            writer.event(check)
+        ));
+        let earlier: Vec<_> = writer.lists(check).into_iter().filter(|it| !lists.contains(it)).collect();
+        lists.extend(earlier.into_iter().map(|it| format!("At the check: {it}")));
+    }
+    lines.push(writer.reported(record));
+    let lists: String = lists.iter().map(|it| format!("<p><small>{}</small></p>\n", escaped(it))).collect();
+    format!(
+        "<div class=\"box {class}\">\n<h3>{} <b class=\"{class}\">{status}</b> <small>record {}</small></h3>\n{}{lists}</div>\n",
+        writer.time(finding.at_ms),
+        finding.record,
+        paragraphs(lines)
+    )
+}
+
+/// The opt-outs and exemptions from before the log, or whose records are gone.
+fn unlogged(dossier: &Dossier, writer: &Writer<'_>) -> Vec<Vec<String>> {
+    let is_logged = |event: &str, id: RequestId| {
+        dossier.records.values().any(|it| it.event == event && detail(it, "entry_id") == id.to_string())
+    };
+    let mut rows = Vec::new();
+    for (_, opt_out, removal) in &dossier.stored.opt_outs {
+        if !is_logged(words::SUPPRESSED, opt_out.id) {
+            let requested =
+                opt_out.requested_ms.map(|ms| format!(" The consumer had asked on {}.", writer.request_time(ms)));
+            rows.push((
+                opt_out.added_ms,
+                format!("The number was added to the internal DNC list.{}", requested.unwrap_or_default()),
+            ));
+        }
+        let removal = removal.as_ref().filter(|_| !is_logged(words::RELEASED, opt_out.id));
+        rows.extend(removal.map(|it| (it.removed_ms, "An entry was removed from the internal DNC list.".into())));
+    }
+    for (exemption, removal) in &dossier.stored.exemptions {
+        // A revocation that found no exemption is stored as one that ended when it was granted.
+        if removal.as_ref().is_some_and(|it| it.request == Some(exemption.id)) {
+            rows.push((exemption.granted_ms, "Consent was revoked while no exemption was on record.".into()));
+            continue;
+        }
+        if !is_logged(words::GRANTED, exemption.id) {
+            rows.push((
+                exemption.granted_ms,
+                format!("An exemption was recorded: {}, dated {}.", basis(exemption.ground.as_str()), exemption.since),
+            ));
+        }
+        let removal = removal.as_ref().filter(|_| !is_logged(words::ENDED, exemption.id));
+        rows.extend(removal.map(|it| (it.removed_ms, "An exemption was ended.".into())));
+    }
+    rows.sort();
+    rows.into_iter().map(|(at_ms, what)| vec![writer.time(at_ms), what]).collect()
+}

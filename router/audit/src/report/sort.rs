@@ -1,0 +1,129 @@
+//! Sorts more values than fit in memory. They contain phone numbers, so their temporary file has no name, and a crash leaves nothing.
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+use std::collections::binary_heap::PeekMut;
+use std::fs::File;
+use std::io::{self, BufReader, BufWriter, Read, Seek};
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+use std::sync::Arc;
+
+use bincode::config::standard;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+/// The read buffer of each run.
+const BUFFER: usize = 16 << 10;
+
+/// Takes values in any order.
+pub struct Sorter<T> {
+    directory: Arc<Path>,
+    run_length: usize,
+    values: Vec<T>,
+    file: Option<BufWriter<File>>,
+    /// The offset of each run in the file.
+    runs: Vec<u64>,
+}
+
+/// The values in ascending order.
+pub struct Sorted<T> {
+    runs: Vec<Run<T>>,
+    /// The first value of each run that has one left.
+    heads: BinaryHeap<Reverse<(T, usize)>>,
+}
+
+enum Run<T> {
+    Memory(std::vec::IntoIter<T>),
+    Disk { reader: BufReader<Cursor>, left: usize },
+}
+
+/// One of several positions in a file.
+struct Cursor(Arc<File>, u64);
+
+impl<T: Ord + Serialize + DeserializeOwned> Sorter<T> {
+    /// Keeps up to `run_length` values in memory.
+    pub fn new(directory: Arc<Path>, run_length: usize) -> Self {
+        Self { directory, run_length, values: Vec::new(), file: None, runs: Vec::new() }
+    }
+
+    pub fn push(&mut self, value: T) -> io::Result<()> {
+        self.values.push(value);
+        if self.values.len() < self.run_length {
+            return Ok(());
+        }
+        let file = match &mut self.file {
+            Some(file) => file,
+            none => none.insert(BufWriter::with_capacity(1 << 20, tempfile::tempfile_in(&self.directory)?)),
+        };
+        self.runs.push(file.stream_position()?);
+        self.values.sort_unstable();
+        for value in self.values.drain(..) {
+            bincode::serde::encode_into_std_write(&value, file, standard()).map_err(io::Error::other)?;
+        }
+        Ok(())
+    }
+
+    pub fn finish(mut self) -> io::Result<Sorted<T>> {
+        self.values.sort_unstable();
+        let mut runs = vec![Run::Memory(self.values.into_iter())];
+        if let Some(file) = self.file {
+            let file = Arc::new(file.into_inner().map_err(io::IntoInnerError::into_error)?);
+            let reader = |start| BufReader::with_capacity(BUFFER, Cursor(Arc::clone(&file), start));
+            runs.extend(self.runs.into_iter().map(|start| Run::Disk { reader: reader(start), left: self.run_length }));
+        }
+        let mut heads = BinaryHeap::new();
+        for (at, run) in runs.iter_mut().enumerate() {
+            heads.extend(run.next()?.map(|value| Reverse((value, at))));
+        }
+        Ok(Sorted { runs, heads })
+    }
+}
+
+impl<T: Ord + DeserializeOwned> Sorted<T> {
+    pub fn next(&mut self) -> io::Result<Option<T>> {
+        let Some(mut head) = self.heads.peek_mut() else { return Ok(None) };
+        Ok(Some(match self.runs[head.0.1].next()? {
+            Some(next) => std::mem::replace(&mut head.0.0, next),
+            None => PeekMut::pop(head).0.0,
+        }))
+    }
+}
+
+impl<T: DeserializeOwned> Run<T> {
+    fn next(&mut self) -> io::Result<Option<T>> {
+        match self {
+            Run::Memory(values) => Ok(values.next()),
+            Run::Disk { left: 0, .. } => Ok(None),
+            Run::Disk { reader, left } => {
+                *left -= 1;
+                bincode::serde::decode_from_reader(reader, standard()).map(Some).map_err(io::Error::other)
+            }
+        }
+    }
+}
+
+impl Read for Cursor {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.0.read_at(buffer, self.1).inspect(|count| self.1 += *count as u64)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use dnc_core::generate::mix;
+
+    use super::*;
+
+    #[test]
+    fn values_come_back_in_order_however_many_runs_they_fill() {
+        for count in [0, 99, 100, 1_050] {
+            let mut values: Vec<String> = (0..count).map(|at| (mix(at) % 500).to_string()).collect();
+            let mut sorter = Sorter::new(std::env::temp_dir().into(), 100);
+            values.iter().for_each(|value| sorter.push(value.clone()).expect("written"));
+            let mut sorted = sorter.finish().expect("finished");
+            values.sort();
+            assert_eq!(std::iter::from_fn(|| sorted.next().expect("read")).collect::<Vec<_>>(), values);
+        }
+    }
+}

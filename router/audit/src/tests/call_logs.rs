@@ -1,0 +1,86 @@
+//! The call logs of dialers and switches.
+
+use std::io::Cursor;
+
+use dnc_clock::today;
+use jiff::civil::Date;
+use parking_lot::Mutex;
+
+use super::*;
+use crate::calls::import::CallLog;
+
+/// The last Sunday of this week of a month.
+fn last_sunday(month: i8, week: i8) -> Date {
+    let sunday =
+        |year| Date::new(year, month, 1).and_then(|it| it.nth_weekday_of_month(week, jiff::civil::Weekday::Sunday));
+    let sundays = [today().year(), today().year() - 1].map(|year| sunday(year).expect("a date"));
+    sundays.into_iter().find(|day| *day < today()).expect("last year's has passed")
+}
+
+async fn import(text: String, time_zone: &str) -> Result<(v1::UploadResult, Vec<v1::MadeCall>), Error> {
+    let log = CallLog {
+        name: "cdr.csv".into(),
+        content: Cursor::new(text.into_bytes()),
+        reading: dnc_files::Options::default(),
+        time_zone: time_zone.into(),
+        mappings: Vec::new(),
+        defaults: vec!["telemarketer=Acme".into()],
+        dry_run: false,
+        max_reject_bytes: 1 << 20,
+    };
+    let calls = Mutex::new(Vec::new());
+    let send = |request: v1::ReportCallsRequest| {
+        let recorded = request.calls.len() as u64;
+        calls.lock().extend(request.calls);
+        std::future::ready(Ok::<_, Error>(v1::ReportCallsResponse { recorded, ..Default::default() }))
+    };
+    Ok((log.import(send).await?, calls.into_inner()))
+}
+
+#[tokio::test]
+async fn the_same_call_is_read_from_the_log_of_each_dialer() {
+    let day = last_sunday(1, 3);
+    let time: jiff::Timestamp = format!("{day}T20:30:05Z").parse().expect("a time");
+    let (epoch, us_date, rfc) = (time.as_second(), day.strftime("%m/%d/%Y"), time.strftime("%a, %d %b %Y %T +0000"));
+    for text in [
+        format!(
+            "call_date\tphone_number_dialed\tstatus\tlength_in_sec\tphone_number\n{day} 14:30:05\t2015550100\tNI\t65\t3125550100\n"
+        ),
+        format!("From,To,StartTime,Duration,Direction\n+13125550100,+12015550100,\"{rfc}\",65,outbound-api\n"),
+        format!("caller_id_number,destination_number,start_epoch,billsec\nanonymous,12015550100,{epoch},65\n"),
+        format!("Date;Time;ANI;DNIS;Duration\n{us_date};2:30:05 PM;3125550100;(201) 555-0100;1:05\n"),
+        format!(
+            ",3125550100,2015550100,out,,SIP/1,SIP/2,Dial,,{day} 14:30:05,{day} 14:30:10,{day} 14:31:10,65,60,ANSWERED,3\n"
+        ),
+    ] {
+        let (result, calls) = import(text.clone(), "America/Chicago").await.expect("read");
+        let read: Vec<_> =
+            calls.iter().map(|it| (&*it.phone_number, &*it.called_at, it.duration_s, &*it.telemarketer)).collect();
+        assert_eq!((read, result.lines), (vec![(ANN, &*time.to_string(), Some(65), "Acme")], vec![]), "{text}");
+    }
+}
+
+#[tokio::test]
+async fn bad_rows_are_returned_inbound_calls_are_skipped_and_the_rest_is_recorded() {
+    let (spring, fall) = (last_sunday(3, 2), last_sunday(11, 1));
+    let text = format!(
+        "to,time,direction\nanonymous,{fall} 10:00,out\n2015550100,{spring} 02:30,out\n2015550100,{fall} 01:30,out\n\
+         2015550101,{fall} 10:00,inbound\n2015550101,2099-01-01 10:00,out\n2015550101,{fall},out\n"
+    );
+    let (result, calls) = import(text, "America/New_York").await.expect("read");
+    assert_eq!(calls.iter().map(|it| it.called_at.clone()).collect::<Vec<_>>(), [format!("{fall}T05:30:00Z")]);
+    assert_eq!(result.lines.iter().map(|it| it.line).collect::<Vec<_>>(), [2, 3, 6, 7]);
+    assert_eq!((result.applied, result.rejected, result.rejects.lines().count(), result.notes.len()), (1, 4, 5, 2));
+}
+
+#[tokio::test]
+async fn a_log_with_local_times_and_no_zone_or_without_a_called_number_is_rejected() {
+    let day = last_sunday(1, 3);
+    for (text, hint) in [
+        (format!("to,time\n2015550100,{day} 10:00\n"), "--time-zone"),
+        (format!("a,b,time\n2015550100,3125550100,{day}T10:00:00Z\n"), "--column phone_number="),
+    ] {
+        let error = import(text, "").await.expect_err("rejected").to_string();
+        assert!(error.contains(hint), "{error}");
+    }
+}
