@@ -132,8 +132,12 @@ impl Import {
         result.notes.iter().for_each(output::note);
         result.lines.iter().try_for_each(|it| output::line(format_args!("line {}: {}", it.line, it.error)))?;
         let (count, done) =
-            if self.dry_run { (result.valid, "would be recorded") } else { (result.applied, "recorded") };
-        output::line(format_args!("{} calls {done}, {} rows rejected", thousands(count), thousands(result.rejected)))?;
+            if self.dry_run { (result.valid, "that would be recorded") } else { (result.applied, "recorded") };
+        output::line(format_args!(
+            "calls {done}: {}; rows rejected: {}",
+            thousands(count),
+            thousands(result.rejected)
+        ))?;
         Ok(code)
     }
 }

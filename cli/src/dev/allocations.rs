@@ -45,7 +45,14 @@ async fn a_packed_number_costs_no_allocation() -> Result<()> {
     let (grpc, http, stop) = (bind_loopback()?, bind_loopback()?, CancellationToken::new());
     let router = format!("http://{}", grpc.address);
     let no_metrics: recorder::Metrics = std::sync::Arc::new(String::new);
-    let mut cluster = Cluster::start(folder.path(), true, grpc.listener, http.listener, no_metrics, &stop)?;
+    let mut cluster = Cluster::start(
+        folder.path(),
+        super::cluster::audit(folder.path())?,
+        grpc.listener,
+        http.listener,
+        no_metrics,
+        &stop,
+    )?;
     ensure!(cluster.ready(READY_LIMIT).await?, "it was stopped");
 
     let list = NationalList::new(7, LISTED)?;

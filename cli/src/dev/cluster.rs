@@ -43,7 +43,7 @@ impl Cluster {
     /// others at each start, and the parts tell each other.
     pub fn start(
         folder: &Path,
-        is_audited: bool,
+        audit: AuditOptions,
         grpc: TcpListener,
         http: TcpListener,
         metrics: Metrics,
@@ -100,7 +100,7 @@ impl Cluster {
             meta,
             spool_dir: part_folder(folder, "spool")?,
             secret_key_file: secret_key::file(folder, "secret.key")?,
-            audit: if is_audited { audit(folder)? } else { AuditOptions::default() },
+            audit,
             // Webhooks may go to what a developer runs on the same machine.
             events: dnc_router::EventOptions {
                 private_targets: vec!["127.0.0.0/8".parse()?, "::1/128".parse()?],
@@ -190,7 +190,7 @@ fn failure(ended: Ended) -> Result<()> {
 }
 
 /// An audit log with its archive and its key in the data folder.
-fn audit(folder: &Path) -> Result<AuditOptions> {
+pub fn audit(folder: &Path) -> Result<AuditOptions> {
     let archive =
         part_folder(folder, "audit")?.canonicalize().context("failed to resolve the audit archive directory")?;
     let escaped = |byte: &u8| {

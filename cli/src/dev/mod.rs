@@ -15,6 +15,7 @@ use std::time::Duration;
 use anyhow::Result;
 use dnc_data_dir::Owner;
 use dnc_meta::owner;
+use dnc_router::AuditOptions;
 use tracing::warn;
 
 use self::cluster::Cluster;
@@ -53,6 +54,9 @@ pub struct Flags {
     /// Disable the audit log. If a log is already open, also run `dnc audit close`.
     #[arg(long, env = "DNC_NO_AUDIT")]
     no_audit: bool,
+    /// Continue the audit archive of the cluster with this ID, which is permanently gone (`audit.take_over`).
+    #[arg(long, value_name = "ID", env = "DNC_AUDIT_TAKE_OVER", conflicts_with = "no_audit")]
+    audit_take_over: Option<String>,
 }
 
 /// Runs the cluster until a signal ends it.
@@ -87,8 +91,14 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
     output::line("starting three meta voters, three nodes and a router")?;
 
     let work = async {
-        let mut cluster =
-            Cluster::start(&flags.data_dir, !flags.no_audit, grpc.listener, http.listener, metrics, &stop)?;
+        let audit = match flags.no_audit {
+            true => AuditOptions::default(),
+            false => AuditOptions {
+                take_over: flags.audit_take_over.unwrap_or_default(),
+                ..cluster::audit(&flags.data_dir)?
+            },
+        };
+        let mut cluster = Cluster::start(&flags.data_dir, audit, grpc.listener, http.listener, metrics, &stop)?;
         match cluster.ready(READY_LIMIT).await {
             Ok(true) => output::line(banner)?,
             Ok(false) => {}

@@ -32,7 +32,7 @@ pub enum Error {
     #[error("record not found; it may have been erased or have expired")]
     NoRecord,
     /// Nobody is erased.
-    #[error("the tenant is under a legal hold; records cannot be erased until the hold is released")]
+    #[error("the tenant is under a legal hold; records cannot be erased before `dnc audit policy --lift-hold`")]
     Held,
     /// The folder or the bucket fails.
     #[error("failed to {doing} {file} in the archive: {why}")]
@@ -121,7 +121,7 @@ impl Error {
     }
 
     pub(crate) fn missing(file: impl Into<String>) -> Error {
-        Error::damaged(file, "it is missing")
+        Error::damaged(file, "it is missing; restore it from a copy of the archive")
     }
 }
 

@@ -8,7 +8,7 @@ use dnc_audit::CallLog;
 use dnc_cluster::shares::{Account, Permit};
 use dnc_core::failure::{Failure, Invalid, Kind};
 use dnc_core::ids::TenantId;
-use dnc_optouts::file::upload::UploadedFile;
+use dnc_optouts::file::upload::{UploadedFile, items_of, mappings};
 use dnc_proto::v1;
 use futures::{Stream, StreamExt};
 use prost::bytes::Bytes;
@@ -100,17 +100,13 @@ pub async fn record_calls(
     header: v1::UploadCallsHeader,
     file: UploadedFile<Spooled>,
 ) -> Result<v1::UploadResult> {
-    let items =
-        |list: &str| list.split(',').filter(|item| !item.trim().is_empty()).map(String::from).collect::<Vec<_>>();
-    let mappings =
-        items(&header.column).into_iter().map(|item| item.parse().map_err(|why: &str| Invalid::new("column", why)));
     let log = CallLog {
         name: file.name,
         content: file.content,
         reading: file.reading,
         time_zone: header.time_zone,
-        mappings: mappings.collect::<std::result::Result<_, _>>()?,
-        defaults: items(&header.set),
+        mappings: mappings(&header.column)?,
+        defaults: items_of(&header.set).map(String::from).collect(),
         dry_run: header.dry_run,
         max_reject_bytes: 1 << 20,
     };

@@ -7,6 +7,7 @@ declare namespace Api {
     'GET /api/v1/cluster/shards': ClusterShards;
     'GET /api/v1/cluster/status': ClusterStatus;
     'GET /api/v1/dnc/audit': AuditStatus;
+    'GET /api/v1/dnc/audit/evidence': NumberEvidence;
     'GET /api/v1/dnc/audit/records': AuditRecords;
     'GET /api/v1/dnc/audit/records/{id}/proof': Record<string, unknown>;
     'GET /api/v1/dnc/keys': Keys;
@@ -16,6 +17,7 @@ declare namespace Api {
     'GET /api/v1/dnc/reports/compliance': ComplianceReport;
     'GET /api/v1/dnc/suppression': Suppressions;
     'GET /api/v1/dnc/tenants': Tenants;
+    'POST /api/v1/dnc/calls/upload': UploadResult;
     'POST /api/v1/dnc/check/bulk': BulkAnswer;
     'POST /api/v1/dnc/import': Import;
     'POST /api/v1/dnc/keys': CreatedKey;
@@ -83,6 +85,15 @@ declare namespace Api {
     tenant: string;
     waiting_changes: number;
   }
+  interface NumberEvidence {
+    calls: number;
+    html: string;
+    missing_witnesses: Array<string>;
+    omissions: Array<string>;
+    proof: string;
+    undetermined: number;
+    violations: number;
+  }
   interface AuditRecords {
     behind: boolean;
     cursor: string | null;
@@ -131,6 +142,7 @@ declare namespace Api {
     avg_check_time_ms?: number | null;
     clear: number;
     clear_rate?: number | null;
+    company_name?: string;
     days: Array<DayCounts>;
     exempted: number;
     hit_rate?: number | null;
@@ -155,6 +167,18 @@ declare namespace Api {
   interface Tenants {
     revision: number;
     tenants: Array<Tenant>;
+  }
+  interface UploadResult {
+    applied: number;
+    columns: Array<UploadColumn>;
+    lines: Array<UploadLine>;
+    notes: Array<string>;
+    rejected: number;
+    rejects: string;
+    removed: number;
+    request_id: string;
+    superseded: number;
+    valid: number;
   }
   interface BulkAnswer {
     call_id?: string;
@@ -230,18 +254,6 @@ declare namespace Api {
     refused: number;
     refused_lines: Array<RefusedLine>;
     unchanged: number;
-  }
-  interface UploadResult {
-    applied: number;
-    columns: Array<UploadColumn>;
-    lines: Array<UploadLine>;
-    notes: Array<string>;
-    rejected: number;
-    rejects: string;
-    removed: number;
-    request_id: string;
-    superseded: number;
-    valid: number;
   }
   interface Tenant {
     declines?: Array<string>;
@@ -347,6 +359,8 @@ declare namespace Api {
     verdict?: string;
   }
   interface RegistrySettings {
+    accessed_by?: string | null;
+    campaign?: string | null;
     enabled: boolean;
     exemption_months: ExemptionMonths;
     guard: Guard;
@@ -357,6 +371,7 @@ declare namespace Api {
     rate_limit: number;
     reading: Reading;
     schedule?: Schedule | null;
+    subscription_account?: string | null;
     sync_adds: boolean;
     url?: string | null;
     waivers: Array<Waiver>;
@@ -404,6 +419,7 @@ declare namespace Api {
     total: number;
   }
   interface AuditReport {
+    amendments: number;
     calls: number;
     checkpoint: string;
     checks: number;
@@ -412,13 +428,19 @@ declare namespace Api {
     erased_checks: number;
     first_violations: Array<Violation>;
     gaps: Array<AuditGap>;
+    generated_at: string;
     list_ages: Array<ListUse>;
     listed: number;
     listed_by_reason: Record<string, number>;
+    missing_fields: Array<MissingField>;
+    not_assessed: Array<string>;
     note: string;
+    omissions: Array<string>;
     opt_outs?: OptOutReport | null;
     safe_harbor: Array<Safeguard>;
     syncs: Array<ReportedSync>;
+    undetermined: number;
+    undetermined_by_cause: Record<string, number>;
     unknown: number;
     unknown_by_cause: Record<string, number>;
     violations: number;
@@ -483,6 +505,14 @@ declare namespace Api {
     source?: string;
     suppression_id?: string;
   }
+  interface UploadColumn {
+    meaning: string;
+    name: string;
+  }
+  interface UploadLine {
+    error: string;
+    line: number;
+  }
   interface Answer {
     call_id?: string | null;
     checked_at?: string | null;
@@ -545,14 +575,6 @@ declare namespace Api {
     sample: Array<Array<string>>;
   }
   interface RefusedLine {
-    error: string;
-    line: number;
-  }
-  interface UploadColumn {
-    meaning: string;
-    name: string;
-  }
-  interface UploadLine {
     error: string;
     line: number;
   }
@@ -620,12 +642,16 @@ declare namespace Api {
     unchanged: number;
   }
   interface Violation {
+    amended_at: string | null;
+    amendment_record: string | null;
     call_id: string;
     call_record: string;
     called_at: string;
     check_record: string | null;
     kind: string;
     phone_number: string;
+    reasons: Array<string>;
+    verdict: string;
   }
   interface AuditGap {
     cause: string;
@@ -642,9 +668,15 @@ declare namespace Api {
     registry: string;
     version: number;
   }
+  interface MissingField {
+    field: string;
+    missing: number;
+    record: string;
+  }
   interface OptOutReport {
     added: number;
     calls_after: number;
+    calls_after_request: number;
     honoured_within_ms: number;
     removed: number;
   }

@@ -103,6 +103,8 @@ fn policy(policy: &AuditPolicy) -> [(&'static str, String); 3] {
 
 impl Policy {
     pub async fn run(self) -> Result<()> {
+        let client = client(&self.caller)?;
+        let before = if self.hold.is_some() { client.audit_status().await.ok() } else { None };
         let request = SetAuditPolicyRequest {
             recording: self.recording.unwrap_or_default(),
             keep_checks_days: self.keep_checks.unwrap_or(0),
@@ -111,11 +113,14 @@ impl Policy {
             shorten: self.shorten,
             hold: self.hold.or(self.lift_hold.then(String::new)),
         };
-        let now = client(&self.caller)?
-            .set_audit_policy(request)
-            .await
-            .map_err(explain)
-            .context("failed to change the audit policy")?;
+        let now =
+            client.set_audit_policy(request).await.map_err(explain).context("failed to change the audit policy")?;
+        if let Some(before) = before.and_then(|it| it.policy).filter(|it| !it.hold.is_empty() && it.hold != now.hold) {
+            output::note(format_args!(
+                "this replaced the hold \"{}\". A tenant has one hold, so name every open matter in it",
+                plain(&before.hold)
+            ));
+        }
         match self.caller.output {
             Output::Json | Output::Jsonl => output::json(&now),
             Output::Text => output::fields(policy(&now)),

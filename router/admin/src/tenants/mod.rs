@@ -56,7 +56,9 @@ pub enum Error {
     )]
     Shortens,
     /// A legal hold forbids the change.
-    #[error("a legal hold forbids shortening the audit retention and turning recording off; release the hold first")]
+    #[error(
+        "a legal hold forbids shortening the audit retention and turning recording off; `dnc audit policy --lift-hold` lifts it"
+    )]
     Held,
     /// The cluster's feature level is too low.
     #[error("this setting needs feature level {TENANT_ISOLATION}; `dnc cluster upgrade` shows the remaining steps")]

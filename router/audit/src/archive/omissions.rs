@@ -16,6 +16,8 @@ pub struct Omissions {
     pub gaps: Vec<Gap>,
     /// Whether some records are not archived yet.
     pub behind: bool,
+    /// Whether the recording of checks was off at some time. Only a reader of the tenant's changes knows.
+    pub recording_off: bool,
 }
 
 // === impl Omissions ===
@@ -26,6 +28,7 @@ impl Omissions {
         self.expired.extend(&other.expired);
         self.erased_records += other.erased_records;
         self.behind |= other.behind;
+        self.recording_off |= other.recording_off;
         for gap in &other.gaps {
             if !self.gaps.contains(gap) {
                 self.gaps.push(gap.clone());
@@ -49,6 +52,9 @@ impl Omissions {
         }
         if !self.gaps.is_empty() {
             notes.push("the log has a gap in the range, so records may be missing".into());
+        }
+        if self.recording_off {
+            notes.push("recording was off for a part of the range, so checked calls may appear as unchecked".into());
         }
         notes
     }

@@ -6,6 +6,7 @@ use std::io::{Read, Seek};
 
 use dnc_files::{Cells, ColumnMapping, Dates, Options, RejectTable, phone_number, table_with_local_times};
 use dnc_proto::v1::{MadeCall, ReportCallsRequest, ReportCallsResponse, UploadColumn, UploadLine, UploadResult};
+use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use tokio::sync::mpsc;
 
@@ -49,6 +50,8 @@ struct RowReader {
     reading: Options,
     usual: MadeCall,
     now_ms: u64,
+    /// The times of the earliest and the latest valid call.
+    span: Option<(Timestamp, Timestamp)>,
     inbound: u64,
     repeated_times: u64,
     /// By field, the count of cells that were not stored whole.
@@ -159,7 +162,10 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
             return Err(Error::File(BadTime::NoZone.to_string()));
         }
         let (reading, now_ms, unread) = (self.reading.clone(), dnc_clock::now_ms(), BTreeMap::new());
-        Ok((RowReader { columns, times, reading, usual, now_ms, inbound: 0, repeated_times: 0, unread }, notes))
+        Ok((
+            RowReader { columns, times, reading, usual, now_ms, span: None, inbound: 0, repeated_times: 0, unread },
+            notes,
+        ))
     }
 
     fn rows(&mut self, each: &mut dyn FnMut(u64, Cells)) -> Result<Vec<String>, Error> {
@@ -188,6 +194,7 @@ impl RowReader {
             }
         }
         Call::parse(call.clone(), self.now_ms).map_err(|why| why.to_string())?;
+        self.span = Some(self.span.map_or((time, time), |(first, last)| (first.min(time), last.max(time))));
         self.repeated_times += u64::from(is_repeated);
         Ok(Some(call))
     }
@@ -203,11 +210,13 @@ impl RowReader {
         let unread = self.unread.iter().map(|(field, count)| {
             (*count, format!("{field} values that are too long or not understood, so shortened or omitted"))
         });
+        let span = self.span.map(|(first, last)| format!("the calls are from {first} to {last}"));
         counts
             .into_iter()
             .chain(unread)
             .filter(|(count, _)| *count > 0)
             .map(|(count, what)| format!("{what}: {count}"))
+            .chain(span)
             .collect()
     }
 }

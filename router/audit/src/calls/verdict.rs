@@ -99,7 +99,7 @@ impl Doubt {
 
     /// Whether the opt-outs of that time are known anyway.
     pub fn knows_opt_outs(self) -> bool {
-        matches!(self, Self::ListDeleted | Self::BeforeHistory | Self::ChecksExpired)
+        matches!(self, Self::ListDeleted | Self::ChecksExpired)
     }
 }
 

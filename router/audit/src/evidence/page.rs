@@ -6,9 +6,13 @@ use dnc_proof::merkle::sha256;
 
 use super::sentences::{Writer, basis, detail, formatted};
 use super::{Dossier, time_of};
-use crate::html::{LIMITS, TERMS, Table, document, escaped, paragraphs, table, thousands};
+use crate::html::{LIMITS, TERMS, Table, call_counts, document, escaped, paragraphs, table};
+use crate::report::events::StoredVerdict;
 use crate::report::findings::{Conclusion, Finding, OptOutStatus, ViolationKind};
 use crate::words;
+
+const NOT_SHOWN: &str = "<li>The consumer's name, the reason and notes of an opt-out, and the location of a consent's proof are \
+    stored outside the audit log and are not shown here.</li>\n";
 
 /// The page. `proof` is the file that goes with it.
 pub fn html(dossier: &Dossier, proof: &str) -> String {
@@ -57,12 +61,12 @@ pub fn html(dossier: &Dossier, proof: &str) -> String {
         Table { title: "Checks", head, rows: rows(&|event| event == "check") },
     ];
     body.extend(tables.iter().filter(|it| !it.rows.is_empty()).map(table));
-    body += &format!("<h2>Terms and limits</h2>\n{TERMS}<ul>\n{LIMITS}</ul>\n");
+    body += &format!("<h2>Terms and limits</h2>\n{TERMS}<ul>\n{LIMITS}{NOT_SHOWN}</ul>\n");
     body += &format!(
         "<h2>Verification</h2>\n<p>The accompanying proof file has the {} numbered records on this page, and proves that each \
          is in the company's tamper-evident audit log. It does not prove that the log has no others. Verify it without access \
          to the system:</p>\n<pre>dnc audit verify PROOF-FILE --public-key KEY-FILE</pre>\n\
-         <p>The proof file's SHA-256, and the signed checkpoint of the log:</p>\n<pre>{}\n\n{}</pre>\n",
+         <p>The proof file's SHA-256:</p>\n<pre>{}</pre>\n<p>The signed checkpoint of the log:</p>\n<pre>{}</pre>\n",
         dossier.records.len(),
         hex(&sha256(proof.as_bytes())),
         escaped(&dossier.checkpoint)
@@ -74,13 +78,7 @@ fn summary(dossier: &Dossier) -> String {
     let (calls, (violations, undetermined)) = (dossier.findings.len() as u64, dossier.counts());
     let mut lines = vec![match calls {
         0 => "No call to this number was reported for this period.".into(),
-        _ => format!(
-            "Calls reported: {}. Violations: {}. Cannot be determined: {}. CLEAR and scrubbed: {}.",
-            thousands(calls),
-            thousands(violations),
-            thousands(undetermined),
-            thousands(calls - violations - undetermined)
-        ),
+        _ => call_counts(calls, violations, undetermined),
     }];
     lines.extend(dossier.omissions.iter().map(|omission| format!("Incomplete: {omission}.")));
     let class = match () {
@@ -96,7 +94,7 @@ fn call(dossier: &Dossier, finding: &Finding, writer: &Writer<'_>) -> String {
     let (class, status, conclusion) = match finding.conclusion {
         Conclusion::Compliant => ("", "CLEAR and scrubbed", None),
         Conclusion::Violation(kind) => {
-            ("bad", "VIOLATION", Some(format!("This call is a violation: {}.", kind.explanation())))
+            ("bad", "VIOLATION", Some(format!("This call is a violation: {}.", explanation(kind, finding.verdict))))
         }
         Conclusion::Undetermined(doubt) => (
             "doubt",
@@ -142,6 +140,19 @@ fn call(dossier: &Dossier, finding: &Finding, writer: &Writer<'_>) -> String {
     )
 }
 
+/// A clause that says whether the check or the verdict at the call made it a violation.
+fn explanation(kind: ViolationKind, verdict: StoredVerdict) -> &'static str {
+    match (kind, verdict) {
+        (ViolationKind::Listed, StoredVerdict::Listed(_)) => "the number was LISTED at the time of the call",
+        (ViolationKind::Listed, _) => "its check had found the number LISTED",
+        (ViolationKind::Unknown, StoredVerdict::Unknown(_)) => {
+            "the number could not be verified at the time of the call"
+        }
+        (ViolationKind::Unknown, _) => "its check could not verify the number",
+        _ => kind.explanation(),
+    }
+}
+
 /// The opt-outs and exemptions from before the log, or whose records are gone.
 fn unlogged(dossier: &Dossier, writer: &Writer<'_>) -> Vec<Vec<String>> {
     let is_logged = |event: &str, id: RequestId| {
@@ -173,7 +184,7 @@ fn unlogged(dossier: &Dossier, writer: &Writer<'_>) -> Vec<Vec<String>> {
             ));
         }
         let removal = removal.as_ref().filter(|_| !is_logged(words::ENDED, exemption.id));
-        rows.extend(removal.map(|it| (it.removed_ms, "An exemption was ended.".into())));
+        rows.extend(removal.map(|it| (it.removed_ms, "An exemption was revoked or otherwise ended.".into())));
     }
     rows.sort();
     rows.into_iter().map(|(at_ms, what)| vec![writer.time(at_ms), what]).collect()

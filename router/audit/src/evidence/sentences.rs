@@ -7,6 +7,8 @@ use jiff::tz::TimeZone;
 
 use crate::calls::REPORTED_AT;
 use crate::calls::verdict::{CAUSE, Doubt, VERDICT};
+use crate::html::reason;
+use crate::report::events::restored_from;
 use crate::words::{self, moment};
 
 /// The labels of what a dialer reports about a call. Its own numbers are the company's.
@@ -50,24 +52,6 @@ pub fn formatted(number: PhoneNumber) -> String {
     match text.strip_prefix("+1").filter(|digits| digits.len() == 10) {
         Some(digits) => format!("({}) {}-{}", &digits[..3], &digits[3..6], &digits[6..]),
         None => text,
-    }
-}
-
-fn reason(name: &str) -> &str {
-    match name {
-        "consumer_opt_out" => "the consumer had asked not to be called",
-        "internal_suppression" => "the company had put it on its internal DNC list",
-        "litigation_list" => "it was on a litigator list",
-        "matched_suppression_rule" => "it matched one of the company's blocking rules",
-        "state_dnc_registry" => "it was on a state DNC list",
-        "federal_dnc_registry" => "it was on the national DNC list",
-        "wireless_list" => "it was on a wireless list",
-        "partner_list" => "it was on a partner's list",
-        "not_covered" => "no current subscription or list covered its area code",
-        "stale" => "a required list was too old",
-        "unavailable" => "a part of the system was unavailable",
-        "restored" => "the system had been restored from a backup that was not confirmed yet",
-        other => other,
     }
 }
 
@@ -201,7 +185,7 @@ impl Writer<'_> {
                 let time = |name| detail(record, name).parse().ok().map(words::millis);
                 let requested =
                     time("requested_at").map(|ms| format!(" The consumer had asked on {}.", self.request_time(ms)));
-                let added = time("added_at").filter(|ms| ms + 60_000 < super::time_of(record));
+                let added = restored_from(detail(record, "added_at"), super::time_of(record));
                 let added = added.map(|ms| format!(" It was imported or restored, and dates from {}.", self.time(ms)));
                 let dates =
                     format!("{}{}{}", requested.unwrap_or_default(), added.unwrap_or_default(), until("expires_at"));
@@ -210,9 +194,12 @@ impl Writer<'_> {
             words::RELEASED => format!("An entry was removed from the internal DNC list{}.{}", by("removed_by"), why()),
             words::GRANTED => {
                 let (basis, since) = (basis(detail(record, "ground")), detail(record, "since"));
-                format!("An exemption was recorded{}: {basis}, dated {since}.{}", by("granted_by"), until("expires_at"))
+                let proof = Some(detail(record, "proof_sha256")).filter(|it| !it.is_empty());
+                let proof = proof.map_or(String::new(), |it| format!(" Its proof has the SHA-256 {it}."));
+                let (by, until) = (by("granted_by"), until("expires_at"));
+                format!("An exemption was recorded{by}: {basis}, dated {since}.{until}{proof}")
             }
-            words::ENDED => format!("An exemption was ended{}.{}", by("removed_by"), why()),
+            words::ENDED => format!("An exemption was revoked or otherwise ended{}.{}", by("removed_by"), why()),
             _ => "The names and notes stored with this number were erased.".into(),
         }
     }

@@ -3,10 +3,12 @@
 //! Calls are read first, then changes, then checks. Records of numbers that were never called are dropped by a Bloom filter. The rest
 //! is sorted by number, on disk if needed, so memory does not depend on the count of calls.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use dnc_core::audit::Recording;
 use dnc_core::generate::mix;
 use dnc_proof::block::Block;
 use dnc_proof::entry::{Cause, Kind};
@@ -35,12 +37,12 @@ pub struct Evaluation {
     reader: EventReader,
     called: BloomFilter,
     events: Sorter<Event>,
+    /// From each of these times on, whether the recording of checks was off.
+    recording_off: BTreeMap<u64, bool>,
     /// The totals of the days.
     pub tally: Tally,
     /// What the records that were read lack.
     pub omissions: Omissions,
-    /// Whether calls of the days may be among those.
-    pub lacks_calls: bool,
 }
 
 impl Audit {
@@ -54,24 +56,33 @@ impl Audit {
         let (first, last) = (*days.start(), *days.end());
         let around =
             |before: u16| first.saturating_sub(Span::new().days(before))..=last.saturating_add(Span::new().days(1));
-        let (calls, changes, of_calls) = {
+        let (calls, changes, of_calls, of_amendments) = {
             let inventory = self.archiver()?.inventory(log).await?;
             let scope = |kind| Scope::days(folder, days.clone(), Some(kind));
             let count = |kind| inventory.records(&scope(kind)).into_iter().map(|(_, records)| records).sum::<u64>();
-            (count(Kind::Calls), count(Kind::Changes), inventory.omissions(&scope(Kind::Calls), log.size()))
+            // Earlier opt-outs are in the stored verdicts.
+            let amendments = Scope::days(folder, first..=Date::MAX, Some(Kind::Changes));
+            let [of_calls, of_amendments] =
+                [scope(Kind::Calls), amendments].map(|it| inventory.omissions(&it, log.size()));
+            (count(Kind::Calls), count(Kind::Changes), of_calls, of_amendments)
         };
+        let mut tally = Tally::new(days.clone(), &of_calls.gaps);
+        // A call or an opt-out is replicated before it is acknowledged, so a router's crash loses none.
+        let lacks = |it: &Omissions| {
+            behind
+                || !it.expired.is_empty()
+                || it.erased_records > 0
+                || it.gaps.iter().any(|gap| gap.cause == Cause::Lost)
+        };
+        (tally.safety.lacks_calls, tally.safety.lacks_opt_outs) = (lacks(&of_calls), lacks(&of_amendments));
         let bits = ((calls + changes) * BITS_PER_NUMBER).clamp(1 << 12, MAX_FILTER_BITS);
         let mut evaluation = Evaluation {
             times: words::midnight(first)..=words::midnight(*around(0).end()) - 1,
             reader: EventReader::new(&self.cluster.known().catalog),
             called: BloomFilter::with_num_bits(bits as usize).hashes(3),
             events: Sorter::new(Arc::clone(&self.spool_dir), RUN_LENGTH),
-            tally: Tally::new(days.clone(), &of_calls.gaps),
-            // A call is replicated before it is acknowledged, so a router's crash loses none.
-            lacks_calls: behind
-                || !of_calls.expired.is_empty()
-                || of_calls.erased_records > 0
-                || of_calls.gaps.iter().any(|gap| gap.cause == Cause::Lost),
+            recording_off: BTreeMap::new(),
+            tally,
             omissions: Omissions { behind, ..of_calls },
         };
         let scopes = match calls {
@@ -96,15 +107,24 @@ impl Audit {
             }
             evaluation.omissions.merge(&omissions);
         }
+        let (from_ms, until_ms) = (words::midnight(*around(WINDOW_DAYS).start()), *evaluation.times.end());
+        let at_start = evaluation.recording_off.range(..from_ms).next_back();
+        let mut settings = at_start.into_iter().chain(evaluation.recording_off.range(from_ms..=until_ms));
+        evaluation.omissions.recording_off = settings.any(|(_, is_off)| *is_off);
         Ok(evaluation)
     }
 }
 
 impl Evaluation {
     fn take(&mut self, name: &BlockName, block: &Block) -> io::Result<()> {
-        let Self { times, reader, called, events, tally, .. } = self;
+        let Self { times, reader, called, events, recording_off, tally, .. } = self;
         let outcomes = events::outcomes(block);
         tally.take(name, block, &outcomes, reader);
+        if name.shelf.kind == Kind::Changes {
+            let settings = events::timed(block, &outcomes).map(|(at_ms, it)| (at_ms, it.detail("recording")));
+            let settings = settings.filter(|(_, recording)| !recording.is_empty());
+            recording_off.extend(settings.map(|(at_ms, recording)| (at_ms, recording == Recording::Off.as_str())));
+        }
         let wanted = |number: u64, at_ms: u64| match name.shelf.kind {
             Kind::Calls if at_ms + SAME_CALL_MS < *times.start() || at_ms > times.end() + SAME_CALL_MS => false,
             Kind::Checks => at_ms <= times.end() + SAME_CALL_MS + TOLERANCE_MS && called.contains_hash(mix(number)),

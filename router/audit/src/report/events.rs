@@ -2,13 +2,12 @@
 
 use dnc_core::catalog::Catalog;
 use dnc_core::past::request_counts_from;
-use dnc_core::registry::{MAX_LIST_AGE_DAYS, RegistryKind};
+use dnc_core::registry::RegistryKind;
 use dnc_core::scope_name;
 use dnc_core::verdict::{Cause, Reason};
 use dnc_proof::block::Block;
 use dnc_proof::entry::Kind;
 use dnc_proof::facts::{Fact, Outcome};
-use jiff::Span;
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
@@ -20,6 +19,7 @@ use crate::words::{self, time_of};
 
 /// A check so shortly after a call was before it: dialers count whole seconds, on clocks of their own.
 pub const TOLERANCE_MS: u64 = 2_000;
+const DAY_MS: u64 = 86_400_000;
 const REASONS: [Reason; 8] = [
     Reason::ConsumerOptOut,
     Reason::InternalSuppression,
@@ -53,6 +53,10 @@ pub enum EventKind {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Hashed(u64);
 
+/// The date of the oldest federal list behind a verdict, in days since 1970.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct ListDay(u32);
+
 /// A brand and a campaign, in any spelling.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Names(Hashed, Hashed);
@@ -63,6 +67,7 @@ pub struct Check {
     pub call_id: Hashed,
     pub names: Names,
     pub result: CheckResult,
+    pub federal_list: Option<ListDay>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -85,6 +90,7 @@ pub struct Call {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Stored {
     pub verdict: StoredVerdict,
+    pub federal_list: Option<ListDay>,
     pub reported_ms: u64,
     /// Whether an opt-out had been requested but not entered.
     pub is_after_request: bool,
@@ -138,6 +144,12 @@ impl Hashed {
 
     pub fn is_none(self) -> bool {
         self.0 == 0
+    }
+}
+
+impl ListDay {
+    pub fn age_days(self, at_ms: u64) -> i64 {
+        (at_ms / DAY_MS) as i64 - i64::from(self.0)
     }
 }
 
@@ -253,11 +265,12 @@ impl EventReader {
                 let outcome = &outcomes[at];
                 let kind = match (name.shelf.kind, outcome.event.as_str()) {
                     (Kind::Checks, _) => {
-                        let result = *results[at].get_or_insert_with(|| self.result(outcome));
-                        EventKind::Check(Check { at_ms, call_id: Hashed::of(head.id), names, result })
+                        let (result, federal_list) =
+                            *results[at].get_or_insert_with(|| (CheckResult::of(outcome), self.federal_list(outcome)));
+                        EventKind::Check(Check { at_ms, call_id: Hashed::of(head.id), names, result, federal_list })
                     }
                     (Kind::Calls, _) => {
-                        let stored = *stored[at].get_or_insert_with(|| Stored::of(outcome));
+                        let stored = *stored[at].get_or_insert_with(|| Stored::of(outcome, self.federal_list(outcome)));
                         EventKind::Call(Box::new(Call { at_ms, call_id: head.id.into(), names, stored }))
                     }
                     (Kind::Changes, words::SUPPRESSED) => {
@@ -272,14 +285,16 @@ impl EventReader {
         Ok(())
     }
 
-    fn result(&self, outcome: &Outcome) -> CheckResult {
-        // Release 0.2 recorded no expiry. Only the federal limit is independent of today's settings.
-        let federal_expiry = || {
-            let dates = lists(outcome).filter(|(registry, ..)| self.is_federal(registry)).map(|(_, date, _)| date);
-            dates.min().map(|date| words::midnight(date.saturating_add(Span::new().days(MAX_LIST_AGE_DAYS + 1))))
-        };
+    fn federal_list(&self, outcome: &Outcome) -> Option<ListDay> {
+        let dates = lists(outcome).filter(|(registry, ..)| self.is_federal(registry)).map(|(_, date, _)| date);
+        dates.min().map(|date| ListDay((words::midnight(date) / DAY_MS) as u32))
+    }
+}
+
+impl CheckResult {
+    fn of(outcome: &Outcome) -> CheckResult {
         match outcome.verdict.as_str() {
-            "CLEAR" => CheckResult::Clear(time_of(outcome, words::VALID_UNTIL).or_else(federal_expiry)),
+            "CLEAR" => CheckResult::Clear(time_of(outcome, words::VALID_UNTIL)),
             "LISTED" => CheckResult::Listed,
             _ => CheckResult::Unknown,
         }
@@ -287,10 +302,11 @@ impl EventReader {
 }
 
 impl Stored {
-    fn of(outcome: &Outcome) -> Stored {
+    fn of(outcome: &Outcome, federal_list: Option<ListDay>) -> Stored {
         let missing = outcome.detail(words::MISSING_FIELDS);
         Stored {
             verdict: StoredVerdict::of(outcome),
+            federal_list,
             reported_ms: time_of(outcome, REPORTED_AT).unwrap_or(0),
             is_after_request: !outcome.detail(PENDING).is_empty(),
             missing: bits(REQUIRED.into_iter(), |field| {
@@ -321,6 +337,17 @@ impl OptOut {
 /// The outcomes of a block. Those of erased records are empty.
 pub fn outcomes(block: &Block) -> Vec<Outcome> {
     block.records().outcomes().iter().map(|text| Outcome::decode(text).unwrap_or_default()).collect()
+}
+
+/// The time and the outcome of each record of a block.
+pub fn timed<'a>(block: &'a Block, outcomes: &'a [Outcome]) -> impl Iterator<Item = (u64, &'a Outcome)> {
+    let records = block.records();
+    records.heads().flat_map(move |head| head.rows.map(move |row| (head.at_ms, &outcomes[records.row(row).1])))
+}
+
+/// The original time of an opt-out that was restored or imported from an export at `entered_ms`.
+pub fn restored_from(added_at: &str, entered_ms: u64) -> Option<u64> {
+    added_at.parse().ok().map(words::millis).filter(|added_ms| added_ms + 60_000 < entered_ms)
 }
 
 /// The lists of a verdict: registry, date and version.

@@ -7,6 +7,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, VecDeque};
 
+use dnc_core::registry::MAX_LIST_AGE_DAYS;
 use dnc_proto::v1;
 use jiff::Span;
 use jiff::civil::Date;
@@ -61,6 +62,8 @@ pub struct Finding {
     pub conclusion: Conclusion,
     pub verdict: StoredVerdict,
     pub check: Option<RecordId>,
+    /// The age at the call of the oldest federal list behind its verdict or its CLEAR check.
+    pub federal_age_days: Option<i64>,
     pub opt_out: OptOutStatus,
     /// The time and record of an opt-out from before the call that was entered after the call was reported.
     pub amendment: Option<(u64, RecordId)>,
@@ -177,14 +180,20 @@ impl Matcher {
         let (day, verdict) = (words::day(call.at_ms), call.stored.verdict);
         let has_expired_checks =
             || self.expired.range(day.saturating_sub(Span::new().days(WINDOW_DAYS))..=day).next().is_some();
+        let clear_check = check.filter(|(_, check)| matches!(check.result, CheckResult::Clear(_)));
+        let federal_lists = [call.stored.federal_list, clear_check.and_then(|(_, check)| check.federal_list)];
+        let federal_age_days = federal_lists.into_iter().flatten().min().map(|list| list.age_days(call.at_ms));
+        // Before the history, checks may not have been recorded either.
+        let may_lack_check = || verdict == StoredVerdict::Undetermined(Doubt::BeforeHistory) || has_expired_checks();
         let violation = match (check.map(|(_, check)| check.result), verdict) {
-            (None, _) if !has_expired_checks() => Some(ViolationKind::Unchecked),
+            (None, _) if !may_lack_check() => Some(ViolationKind::Unchecked),
             (Some(CheckResult::Listed), _) => Some(ViolationKind::Listed),
             (Some(CheckResult::Unknown), _) => Some(ViolationKind::Unknown),
             _ if opt_out == OptOutStatus::InForce => Some(ViolationKind::OptedOut),
             (_, StoredVerdict::Listed(_)) => Some(ViolationKind::Listed),
             _ if opt_out == OptOutStatus::Requested => Some(ViolationKind::AfterRequest),
-            _ if verdict.is_stale() => Some(ViolationKind::Stale),
+            // The legal limit applies whatever maximum age the registry has.
+            _ if verdict.is_stale() || federal_age_days > Some(MAX_LIST_AGE_DAYS.into()) => Some(ViolationKind::Stale),
             (Some(CheckResult::Clear(Some(expiry_ms))), _) if call.at_ms >= expiry_ms => Some(ViolationKind::Stale),
             (_, StoredVerdict::Unknown(_)) => Some(ViolationKind::Unknown),
             _ => None,
@@ -204,6 +213,7 @@ impl Matcher {
             conclusion,
             verdict,
             check,
+            federal_age_days,
             opt_out,
             amendment,
             missing,
@@ -302,7 +312,7 @@ mod tests {
     const CLEAR: CheckResult = CheckResult::Clear(None);
 
     fn call(at_ms: u64, call_id: &str, verdict: StoredVerdict) -> EventKind {
-        let stored = Stored { verdict, reported_ms: at_ms, is_after_request: false, missing: 0 };
+        let stored = Stored { verdict, federal_list: None, reported_ms: at_ms, is_after_request: false, missing: 0 };
         EventKind::Call(Box::new(Call { at_ms, call_id: call_id.into(), names: Names::of("Acme", ""), stored }))
     }
 
@@ -324,6 +334,7 @@ mod tests {
                 call_id: Hashed::of(id),
                 names: Names::of(brand, ""),
                 result,
+                federal_list: None,
             })
         });
         match findings(checks.chain([call(CALLED, "c", StoredVerdict::Clear)]))[0].conclusion {

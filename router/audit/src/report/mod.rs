@@ -70,22 +70,28 @@ impl Audit {
             (filter::date("start_date", &period.start_date)?, filter::date("end_date", &period.end_date)?);
         let (log, behind) = self.read(&folder, "report", Instant::now() + CATCH_UP.min(limit / 2)).await?;
         let mut evaluation = self.evaluation((&log, behind), &folder, first..=last).await?;
+        // Only the shared registries that the tenant may know of. A retired one has syncs, but no age.
+        let is_known = |registry: &str| {
+            counted.list_ages.iter().any(|list| list.registry == registry)
+                || counted.sync_history.iter().any(|sync| sync.registry == registry)
+        };
         let mut walk = self.walk(&log, Scope::days(CLUSTER, first..=last, Some(Kind::Changes))).await?;
         while let Some((_, Some(block))) = walk.next().await? {
             for outcome in events::outcomes(&block) {
-                // Only the shared registries that the tenant may know of.
-                if counted.list_ages.iter().any(|list| list.registry == outcome.detail("registry")) {
-                    evaluation.tally.changes(&outcome, 1);
+                if is_known(outcome.detail("registry")) {
+                    evaluation.tally.change(&outcome);
                 }
             }
         }
         evaluation.omissions.merge(walk.omissions());
-        let (omissions, lacks_calls) = (evaluation.omissions.notes(), evaluation.lacks_calls);
+        let mut omissions = evaluation.omissions.notes();
+        // The records that were read reach beyond the period, and so can their gaps.
+        omissions.extend(evaluation.omissions.gaps.iter().take(10).map(ToString::to_string));
         let (tally, first_violations) = evaluation.first(violations::PAGE as usize, Default::default(), false).await?;
         let (safety, report) = (tally.safety, tally.finish());
         Ok(v1::AuditReport {
             first_violations: first_violations.into_iter().map(Finding::shown).collect(),
-            safe_harbor: safe_harbor::of(&report, safety, counted.total_checks, lacks_calls),
+            safe_harbor: safe_harbor::of(&report, safety, counted.total_checks),
             not_assessed: safe_harbor::NOT_ASSESSED.map(String::from).into(),
             checkpoint: log.checkpoint().to_string(),
             generated_at: dnc_clock::time(dnc_clock::now_ms() / 1_000 * 1_000),

@@ -1,11 +1,14 @@
 //! A compliance report as tables, and as one page that loads nothing and prints well.
 
+use std::collections::{BTreeMap, BTreeSet};
+
+use dnc_core::digits::thousands;
 use dnc_proto::v1;
 
 use super::findings::ViolationKind;
 use crate::calls::verdict::Doubt;
 pub use crate::html::Table;
-use crate::html::{LIMITS, NOT_MET, TERMS, UNDETERMINED, document, escaped, paragraphs, table, thousands};
+use crate::html::{LIMITS, NOT_MET, TERMS, UNDETERMINED, call_counts, document, escaped, paragraphs, reason, table};
 
 /// The result in a few sentences.
 pub fn summary(audit: &v1::AuditReport) -> Vec<String> {
@@ -15,13 +18,7 @@ pub fn summary(audit: &v1::AuditReport) -> Vec<String> {
     let state = |state: &str| audit.safe_harbor.iter().filter(|it| it.state == state).count();
     let calls = match audit.calls {
         0 => "No calls were reported for this period, so none were evaluated.".into(),
-        calls => format!(
-            "Calls reported: {}. Violations: {}. Cannot be determined: {}. CLEAR and scrubbed: {}.",
-            thousands(calls),
-            thousands(audit.violations),
-            thousands(audit.undetermined),
-            thousands(calls - audit.violations - audit.undetermined)
-        ),
+        calls => call_counts(calls, audit.violations, audit.undetermined),
     };
     let harbor = format!(
         "Safe harbor requirements that records can show: {} met, {} not met, {} cannot be determined.",
@@ -42,7 +39,7 @@ pub fn summary(audit: &v1::AuditReport) -> Vec<String> {
 /// The tables of what the records say.
 pub fn tables(audit: &v1::AuditReport) -> Vec<Table> {
     let row = |what: &str, count: u64| vec![what.to_owned(), thousands(count)];
-    let by = |what: &str, counts: &std::collections::BTreeMap<String, u64>| {
+    let by = |what: &str, counts: &BTreeMap<String, u64>| {
         counts.iter().map(|(word, count)| row(&format!("{what}: {word}"), *count)).collect::<Vec<_>>()
     };
     let opt_outs = audit.opt_outs.unwrap_or_default();
@@ -176,7 +173,7 @@ pub fn page(report: &v1::ComplianceReport) -> String {
     };
     body += &format!("<div class=\"box {class}\">\n<h3>Summary</h3>\n{}</div>\n", paragraphs(summary(&audit)));
     body.extend(tables(&audit).iter().chain([&days]).map(table));
-    body += &legend();
+    body += &legend(&audit);
     if audit.complete {
         body += &format!("<h2>Scope and limits</h2>\n<ul>\n{LIMITS}</ul>\n");
         body += "<h2>Audit log checkpoint</h2>\n<p>This signed checkpoint identifies the state of the audit log \
@@ -187,7 +184,7 @@ pub fn page(report: &v1::ComplianceReport) -> String {
     document(&format!("{title}, {first} to {last}"), &body)
 }
 
-fn legend() -> String {
+fn legend(audit: &v1::AuditReport) -> String {
     let statuses = [
         ("met", "The records show the evidence stated next to it. That alone does not establish the Telemarketing Sales Rule (TSR) safe harbor.".into()),
         (NOT_MET, "The records show at least one failure.".into()),
@@ -196,10 +193,15 @@ fn legend() -> String {
     let kinds = ViolationKind::ALL.map(|kind| (kind.as_str(), format!("A violation: {}.", kind.explanation())));
     let doubts = Doubt::ALL
         .map(|doubt| (doubt.as_str(), format!("A call cannot be determined, because {}.", doubt.explanation())));
+    let of_checks = audit.listed_by_reason.keys().chain(audit.unknown_by_cause.keys());
+    let used: BTreeSet<&String> = of_checks.chain(audit.first_violations.iter().flat_map(|it| &it.reasons)).collect();
+    let reasons =
+        used.into_iter().map(|name| (name.as_str(), format!("A number was not CLEAR, because {}.", reason(name))));
     let terms: String = statuses
         .into_iter()
         .chain(kinds)
         .chain(doubts)
+        .chain(reasons)
         .map(|(term, text)| format!("<dt>{term}</dt><dd>{text}</dd>\n"))
         .collect();
     format!("<h2>Legend</h2>\n{TERMS}<dl>\n{terms}</dl>\n")

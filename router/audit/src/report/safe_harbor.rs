@@ -15,30 +15,32 @@ pub const NOT_ASSESSED: [&str; 5] = [
 ];
 
 /// Each requirement, and its status in a period. `counted_checks` comes from the counters.
-pub fn of(report: &v1::AuditReport, safety: Safety, counted_checks: u64, lacks_calls: bool) -> Vec<v1::Safeguard> {
+pub fn of(report: &v1::AuditReport, safety: Safety, counted_checks: u64) -> Vec<v1::Safeguard> {
     let opt_outs = report.opt_outs.unwrap_or_default();
     let (recorded, calls, gaps) = (report.checks + report.erased_checks, report.calls, report.gaps.len());
     let doubt = |undetermined: u64| match (undetermined, calls) {
-        _ if lacks_calls => Some("Records of calls in this period may be missing.".to_owned()),
+        _ if safety.lacks_calls => Some("Records of calls in this period may be missing.".to_owned()),
         (1.., _) => Some(format!("Reported calls that cannot be determined: {undetermined}.")),
         _ => None,
     };
+    let lost_opt_outs =
+        || safety.lacks_opt_outs.then(|| "Opt-out records of this period or later may be missing.".to_owned());
     let no_calls = || (calls == 0).then(|| "No calls were reported for this period.".to_owned());
     let oldest = match safety.oldest_federal_days {
-        Some(days) => format!("The oldest federal list used for a CLEAR result was {days} days old when checked."),
-        None => "No recorded CLEAR result used a federal list.".into(),
+        Some(days) => format!("The oldest federal list was {days} days old at a reported call or a CLEAR check."),
+        None => "No reported call or recorded CLEAR check used a federal list.".into(),
     };
     vec![
         safeguard(
             "National DNC Registry version no more than 31 days old (iv)",
-            safety.stale_calls > 0 || safety.oldest_federal_days > Some(MAX_LIST_AGE_DAYS.into()),
+            safety.oldest_federal_days > Some(MAX_LIST_AGE_DAYS.into()),
             doubt(safety.calls_without_lists).or(safety.oldest_federal_days.is_none().then(String::new)),
-            format!("{oldest} Reported calls after a list or exemption had expired: {}.", safety.stale_calls),
+            oldest,
         ),
         safeguard(
             "Each reported call was scrubbed and CLEAR (iv)",
             report.violations > 0,
-            doubt(report.undetermined).or_else(no_calls),
+            doubt(report.undetermined).or_else(no_calls).or_else(lost_opt_outs),
             format!(
                 "Reported calls that were not CLEAR or had no valid CLEAR check: {} of {calls}.",
                 report.violations
@@ -47,7 +49,7 @@ pub fn of(report: &v1::AuditReport, safety: Safety, counted_checks: u64, lacks_c
         safeguard(
             "Internal DNC list maintained and honored (iii)",
             opt_outs.calls_after + opt_outs.calls_after_request > 0,
-            doubt(safety.calls_without_opt_outs).or_else(no_calls),
+            doubt(safety.calls_without_opt_outs).or_else(no_calls).or_else(lost_opt_outs),
             format!(
                 "Opt-outs added: {}. Reported calls after an opt-out: {}. Between a request and its entry: {}.",
                 opt_outs.added, opt_outs.calls_after, opt_outs.calls_after_request
@@ -56,7 +58,7 @@ pub fn of(report: &v1::AuditReport, safety: Safety, counted_checks: u64, lacks_c
         safeguard(
             "Records of the scrubbing process maintained (iv)",
             gaps > 0 || recorded < counted_checks,
-            (recorded == 0).then(|| "No checks were recorded in this period.".into()),
+            (recorded + safety.checked_calls == 0).then(|| "No checks were recorded in this period.".into()),
             format!(
                 "Checks in the audit log: {recorded}. Checks counted by the system: {counted_checks}. Known gaps in the log: {gaps}."
             ),

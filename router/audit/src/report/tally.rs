@@ -9,8 +9,8 @@ use dnc_proof::facts::Outcome;
 use dnc_proto::v1;
 use jiff::civil::Date;
 
-use super::events::{EventReader, StoredVerdict, lists};
-use super::findings::{Conclusion, Finding, OptOutStatus, ViolationKind};
+use super::events::{EventReader, StoredVerdict, lists, restored_from, timed};
+use super::findings::{Conclusion, Finding, OptOutStatus};
 use crate::archive::name::BlockName;
 use crate::calls::REQUIRED;
 use crate::words;
@@ -36,14 +36,18 @@ pub struct Tally {
 
 #[derive(Clone, Copy, Default)]
 pub struct Safety {
-    /// The age of the oldest federal list that a CLEAR check used, in days.
+    /// The greatest age of a federal list at a call or at a CLEAR check, in days.
     pub oldest_federal_days: Option<i64>,
-    /// Calls that were made when a list or exemption had expired.
-    pub stale_calls: u64,
+    /// Calls that have a check, which may be from before the period.
+    pub checked_calls: u64,
     /// Calls whose lists at the time are not known.
     pub calls_without_lists: u64,
     /// Calls whose opt-outs at the time are not known.
     pub calls_without_opt_outs: u64,
+    /// Whether calls of the period may be missing.
+    pub lacks_calls: bool,
+    /// Whether opt-outs that would amend a call may be missing.
+    pub lacks_opt_outs: bool,
 }
 
 impl Tally {
@@ -59,25 +63,23 @@ impl Tally {
         if !self.period.contains(&day) || name.shelf.kind == Kind::Calls {
             return;
         }
+        if name.shelf.kind == Kind::Changes {
+            let is_new = |(at_ms, it): &(u64, &Outcome)| restored_from(it.detail("added_at"), *at_ms).is_none();
+            return timed(block, outcomes).filter(is_new).for_each(|(_, outcome)| self.change(outcome));
+        }
         let mut counts = vec![0; outcomes.len()];
         (0..records.len()).for_each(|row| counts[records.row(row).1] += 1);
-        for (outcome, count) in outcomes.iter().zip(counts) {
-            match name.shelf.kind {
-                Kind::Checks => self.checks(day, outcome, count, reader),
-                _ => self.changes(outcome, count),
-            }
-        }
+        outcomes.iter().zip(counts).for_each(|(outcome, count)| self.checks(day, outcome, count, reader));
     }
 
-    /// Counts equal changes.
-    pub fn changes(&mut self, outcome: &Outcome, count: u64) {
+    pub fn change(&mut self, outcome: &Outcome) {
         let record = match outcome.event.as_str() {
             words::SUPPRESSED => {
-                self.opt_outs.added += count;
+                self.opt_outs.added += 1;
                 Some("opt_out").filter(|_| outcome.detail("origin") != "company")
             }
             words::RELEASED => {
-                self.opt_outs.removed += count;
+                self.opt_outs.removed += 1;
                 None
             }
             words::SYNCED => {
@@ -92,7 +94,7 @@ impl Tally {
         for (record, field) in
             fields.split(", ").filter(|field| *field != "none").filter_map(|field| Some((record?, field)))
         {
-            *self.missing.entry((record, field.into())).or_default() += count;
+            *self.missing.entry((record, field.into())).or_default() += 1;
         }
     }
 
@@ -134,8 +136,8 @@ impl Tally {
         self.report.amendments += u64::from(finding.amendment.is_some());
         self.opt_outs.calls_after += u64::from(finding.opt_out == OptOutStatus::InForce);
         self.opt_outs.calls_after_request += u64::from(finding.opt_out == OptOutStatus::Requested);
-        let is_stale = finding.verdict.is_stale() || finding.conclusion == Conclusion::Violation(ViolationKind::Stale);
-        self.safety.stale_calls += u64::from(is_stale);
+        self.safety.oldest_federal_days = self.safety.oldest_federal_days.max(finding.federal_age_days);
+        self.safety.checked_calls += u64::from(finding.check.is_some());
         if let StoredVerdict::Undetermined(doubt) = finding.verdict {
             self.safety.calls_without_lists += 1;
             self.safety.calls_without_opt_outs += u64::from(!doubt.knows_opt_outs());

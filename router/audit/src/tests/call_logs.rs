@@ -70,7 +70,7 @@ async fn bad_rows_are_returned_inbound_calls_are_skipped_and_the_rest_is_recorde
     let (result, calls) = import(text, "America/New_York").await.expect("read");
     assert_eq!(calls.iter().map(|it| it.called_at.clone()).collect::<Vec<_>>(), [format!("{fall}T05:30:00Z")]);
     assert_eq!(result.lines.iter().map(|it| it.line).collect::<Vec<_>>(), [2, 3, 6, 7]);
-    assert_eq!((result.applied, result.rejected, result.rejects.lines().count(), result.notes.len()), (1, 4, 5, 2));
+    assert_eq!((result.applied, result.rejected, result.rejects.lines().count(), result.notes.len()), (1, 4, 5, 3));
 }
 
 #[tokio::test]

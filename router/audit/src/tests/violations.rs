@@ -51,6 +51,10 @@ async fn report_of_calls(desk: &Desk, numbers: &[&str]) -> v1::AuditReport {
     desk.report(words::day(called_ms())..=words::day(called_ms())).await
 }
 
+fn states(report: &v1::AuditReport) -> Vec<&str> {
+    report.safe_harbor.iter().map(|requirement| &*requirement.state).collect()
+}
+
 fn violations(report: &v1::AuditReport) -> Vec<(&str, &str)> {
     report.first_violations.iter().map(|one| (&*one.phone_number, &*one.kind)).collect()
 }
@@ -74,7 +78,9 @@ async fn a_check_expires_at_the_time_in_its_record() {
     let desk = with_history().await;
     clear_until(&desk, ANN, Some(called_ms())).await;
     clear_until(&desk, BOB, Some(called_ms() + 1)).await;
-    assert_eq!(violations(&report_of_calls(&desk, &[ANN, BOB]).await), [(ANN, "stale")]);
+    let report = report_of_calls(&desk, &[ANN, BOB]).await;
+    assert_eq!(violations(&report), [(ANN, "stale")]);
+    assert_eq!(states(&report)[0], "met", "the federal list is current");
 }
 
 #[tokio::test]
@@ -107,12 +113,12 @@ async fn a_call_whose_check_has_expired_is_neither_a_violation_nor_met_even_unde
 }
 
 #[tokio::test]
-async fn a_call_from_before_the_history_is_undetermined() {
+async fn a_call_from_before_the_history_is_undetermined_with_or_without_a_check() {
     let desk = Desk::open().await;
     clear_until(&desk, ANN, None).await;
-    let report = report_of_calls(&desk, &[ANN]).await;
-    assert_eq!((report.violations, report.undetermined_by_cause["before_history"]), (0, 1));
-    assert!(report.safe_harbor.iter().all(|requirement| requirement.state != "not_met"));
+    let report = report_of_calls(&desk, &[ANN, BOB]).await;
+    assert_eq!((report.violations, report.undetermined_by_cause["before_history"]), (0, 2));
+    assert_eq!(states(&report)[..3], ["no_evidence"; 3]);
 }
 
 #[tokio::test]
@@ -136,4 +142,32 @@ async fn a_backdated_opt_out_is_a_dated_amendment_in_the_report_the_export_and_t
     let evidence = desk.evidence(ANN).await.expect("evidence");
     assert_eq!((evidence.calls, evidence.violations), (1, 1));
     assert!(!evidence.html.contains(&BOB[2..]) && !evidence.proof.contains(&BOB[2..]));
+
+    let erasure =
+        v1::EraseAuditRequest { phone_number: ANN.into(), first_day: today().to_string(), ..Default::default() };
+    assert_eq!(desk.audit.erase(DEFAULT_TENANT_ID, erasure).await.expect("erased").records, 1);
+    assert_eq!(states(&desk.report(day..=day).await)[1..3], ["no_evidence"; 2], "without the opt-out's record");
+}
+
+#[tokio::test]
+async fn the_federal_lists_age_counts_to_the_call_whatever_its_maximum_age_and_the_period() {
+    for (age_days, expected) in [(31, ["met"; 4]), (32, ["not_met", "not_met", "met", "met"])] {
+        let desk = with_history().await;
+        let mut judgement = Judgement { valid_until_ms: Some(called_ms() + 50 * DAY_MS), ..clear("federal") };
+        judgement.evidence[0].source.as_mut().expect("a list").list_date = words::day(called_ms() - age_days * DAY_MS);
+        check_at(&desk.audit, DEFAULT_TENANT_ID, called_ms() - 20 * DAY_MS, &[ANN], judgement).await;
+        assert_eq!(states(&report_of_calls(&desk, &[ANN]).await), expected);
+        assert_eq!(states(&desk.report(words::day(called_ms() - 25 * DAY_MS)..=today()).await), expected);
+    }
+}
+
+#[tokio::test]
+async fn a_report_says_that_recording_was_off_in_its_range() {
+    let desk = with_history().await;
+    let is_named = |report: v1::AuditReport| report.omissions.iter().any(|it| it.contains("recording was off"));
+    assert!(!is_named(desk.report(today()..=today()).await));
+    let policy = Policy { recording: dnc_core::audit::Recording::Off, ..Policy::default() };
+    desk.fake.change(Change::SetAuditPolicy { tenant: DEFAULT_TENANT_ID, policy });
+    assert!(is_named(desk.report(today()..=today()).await));
+    assert!(!is_named(report_of_calls(&desk, &[ANN]).await), "it was on until after yesterday");
 }

@@ -246,7 +246,7 @@ impl Year {
     async fn check(&mut self, person: u64) {
         let (verdict, expiry) = (self.model.verdict(person, self.now, self.now), self.model.federal_expiry(self.now));
         let judgement = match verdict {
-            "clear" => Judgement { valid_until_ms: Some(expiry), ..clear("national") },
+            "clear" => Judgement { valid_until_ms: Some(expiry), evidence: vec![], ..clear("national") },
             "stale" => Judgement { verdict: Verdict::Unknown(Cause::Stale), ..clear("national") },
             _ => Judgement { verdict: Verdict::Listed, ..clear("national") },
         };

@@ -9,7 +9,8 @@ import { button, field, form, hint, note, outcome, row, submit, table } from '..
 export default function calls(page) {
   /** @type {File[]} */
   let files = [];
-  const sending = page.task(async (signal, /** @type {Fields} */ fields, /** @type {boolean} */ dry_run) => {
+  /** @type {import('../../page.js').Task<unknown, [Fields, boolean]>} */
+  const sending = page.task(async (signal, fields, dry_run) => {
     const it = await call('POST /api/v1/dnc/calls/upload', {
       body: files[0],
       headers: { 'content-type': 'application/octet-stream' },

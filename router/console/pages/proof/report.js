@@ -11,7 +11,11 @@ const ROUTE = 'GET /api/v1/dnc/reports/compliance';
 const findings = (audit) => [
   table('Safe harbor', audit.safe_harbor, {
     Requirement: (it) => it.requirement,
-    State: (it) => badge(it.state === 'met' ? 'info' : it.state === 'not_met' ? 'bad' : '', words(it.state.replace('no_evidence', 'cannot be determined'))),
+    State: (it) =>
+      badge(
+        it.state === 'met' ? 'info' : it.state === 'not_met' ? 'bad' : '',
+        words(it.state.replace('no_evidence', 'cannot be determined')),
+      ),
     Evidence: (it) => it.evidence,
   }),
   audit.omissions.map((it) => note('warn', `This report may be incomplete: ${it}.`)),
@@ -58,7 +62,10 @@ export default function report(page) {
       audit
         ? findings(audit)
         : note('warn', `Violations could not be determined: ${it.audit?.note || 'there is no audit log'}`),
-      row(button('Download the full report', () => saving.once(it.period)), audit?.violations ? button('Export all violations', () => exporting.once(it.period)) : ''),
+      row(
+        button('Download the full report', () => saving.once(it.period)),
+        audit?.violations ? button('Export all violations', () => exporting.once(it.period)) : '',
+      ),
     ];
   }
   const period = form(

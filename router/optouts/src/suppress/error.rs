@@ -67,7 +67,7 @@ pub enum Error {
     #[error(transparent)]
     Early(Refusal),
     /// A legal hold forbids erasure.
-    #[error("the tenant is under a legal hold; nothing can be erased until the hold is released")]
+    #[error("the tenant is under a legal hold; nothing can be erased before `dnc audit policy --lift-hold`")]
     Held,
     /// The current catalog could not be read.
     #[error("cannot check for a legal hold, so nothing was erased: {0}")]

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use axum::body::{Body, HttpBody};
+use axum::body::{Body, BodyDataStream, HttpBody};
 use dnc_pipeline::{Rejection, Ticket, memory_cost};
 use dnc_proto::endpoint::{Endpoint, Weight};
 use dnc_proto::shape::ItemCount;
@@ -15,6 +15,8 @@ use crate::options::Options;
 const MAX_BULK_BYTES: usize = 16 << 20;
 /// The time for receiving a body.
 const READ: Duration = Duration::from_secs(20);
+/// How long the rest of a refused body is read.
+const LINGER: Duration = Duration::from_secs(2);
 
 /// The body in memory. A file upload stays a stream, and has limits of its own.
 #[expect(clippy::result_large_err, reason = "a Problem is returned once per request")]
@@ -30,20 +32,38 @@ pub async fn receive(body: Body, endpoint: &Endpoint, ticket: &Ticket, options: 
             why => Problem::of(&why),
         }),
     };
+    let declared = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
+    let mut chunks = body.into_data_stream();
     let read = async {
-        let declared = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
         admit(declared, ItemCount::default())?;
-        let (mut bytes, mut chunks) = (Vec::with_capacity(declared), body.into_data_stream());
+        let mut bytes = Vec::with_capacity(declared);
         while let Some(chunk) =
             chunks.try_next().await.map_err(|_| Problem::malformed("failed to read the request body"))?
         {
             admit(bytes.len() + chunk.len(), ItemCount::default())?;
             bytes.extend_from_slice(&chunk);
         }
-        admit(bytes.len(), count_items(&bytes))?;
-        Ok(Body::from(bytes))
+        Ok(bytes)
     };
-    tokio::time::timeout(READ, read).await.unwrap_or_else(|_| Err(Problem::too_slow()))
+    match tokio::time::timeout(READ, read).await.map_err(|_| Problem::too_slow())? {
+        Ok(bytes) => admit(bytes.len(), count_items(&bytes)).map(|()| Body::from(bytes)),
+        Err(problem) => {
+            if declared <= MAX_BULK_BYTES {
+                _ = tokio::time::timeout(LINGER, discard(chunks)).await;
+            }
+            Err(problem)
+        }
+    }
+}
+
+/// Reads the rest of a refused body. A client that is still sending would otherwise get a broken pipe instead of the response.
+async fn discard(mut chunks: BodyDataStream) {
+    let mut bytes = 0;
+    while bytes <= MAX_BULK_BYTES
+        && let Ok(Some(chunk)) = chunks.try_next().await
+    {
+        bytes += chunk.len();
+    }
 }
 
 /// Counts the objects and values of a JSON text without parsing it.

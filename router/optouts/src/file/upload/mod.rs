@@ -62,11 +62,13 @@ async fn blocking<T: Send + 'static>(work: impl FnOnce() -> anyhow::Result<T> + 
     tokio::task::spawn_blocking(work).await.context("reading failed unexpectedly").flatten().map_err(bad_file)
 }
 
-fn items_of(list: &str) -> impl Iterator<Item = &str> {
+/// The items of a comma-separated parameter.
+pub fn items_of(list: &str) -> impl Iterator<Item = &str> {
     list.split(',').filter(|item| !item.trim().is_empty())
 }
 
-fn mappings(list: &str) -> Result<Vec<ColumnMapping>, Invalid> {
+/// The column mappings in a parameter.
+pub fn mappings(list: &str) -> Result<Vec<ColumnMapping>, Invalid> {
     items_of(list).map(|item| item.parse().map_err(|why: &str| Invalid::new("column", why))).collect()
 }
 
