@@ -166,8 +166,9 @@ async fn a_report_says_that_recording_was_off_in_its_range() {
     let desk = with_history().await;
     let is_named = |report: v1::AuditReport| report.omissions.iter().any(|it| it.contains("recording was off"));
     assert!(!is_named(desk.report(today()..=today()).await));
-    let policy = Policy { recording: dnc_core::audit::Recording::Off, ..Policy::default() };
-    desk.fake.change(Change::SetAuditPolicy { tenant: DEFAULT_TENANT_ID, policy });
+    let audit = Some(Policy { recording: dnc_core::audit::Recording::Off, ..Policy::default() });
+    let patch = SettingsPatch { audit, ..SettingsPatch::new(DEFAULT_TENANT_ID, None) };
+    desk.fake.change(Change::PatchTenant(patch.into()));
     assert!(is_named(desk.report(today()..=today()).await));
     assert!(!is_named(report_of_calls(&desk, &[ANN]).await), "it was on until after yesterday");
 }
