@@ -10,7 +10,7 @@ work="$(mktemp -d)"
 trap 'kill $(jobs -p) 2>/dev/null; wait; rm -rf "$work"' EXIT
 cd "$work"
 export DNC_LOG=warn DNC_ROUTER="http://127.0.0.1:$port"
-"$DNC" dev --data-dir data --grpc-listen "127.0.0.1:$port" --http-listen "127.0.0.1:$((port + 1))" >/dev/null &
+"$DNC" dev --data-dir data --grpc-listen "127.0.0.1:$port" --http-listen "127.0.0.1:$((port + 1))" >log 2>&1 &
 server=$!
 
 # Runs a command, and prints its time and the server's peak memory meanwhile.
@@ -28,13 +28,16 @@ for _ in $(seq 120); do "$DNC" audit status 2>/dev/null | grep -q '^public key' 
 "$DNC" import lists/* --list-date "$(date -u +%F)" >/dev/null
 awk -v calls="$calls" -v now="$(($(date +%s) + 1))" 'BEGIN {
     print "to,start_epoch"
-    for (call = 0; call < calls; call++) {
-        line = call * 7919 % 160000000
+    for (step = 0; calls > 0; step++) {
+        line = step * 7919 % 160000000
+        # N11 is not an exchange.
+        if (int(line / 10000) % 100 == 11) continue
+        calls--
         printf "%d%d,%d\n", 212 + int(line / 8000000), 2000000 + line % 8000000, now
     }
 }' >cdr.csv
 
-measured calls import cdr.csv || true
+measured calls import cdr.csv
 measured audit index
 measured report
 measured audit history 212-200-0000

@@ -66,6 +66,14 @@ impl NumberPast {
         self.opt_outs_at(at_ms, |opt_out| at_ms < opt_out.added_ms && was_requested(opt_out))
     }
 
+    /// The time of the last change.
+    pub fn latest_ms(&self) -> u64 {
+        let opt_outs = self.opt_outs.iter().map(|(_, opt_out, removal)| (opt_out.added_ms, removal));
+        let exemptions = self.exemptions.iter().map(|(exemption, removal)| (exemption.granted_ms, removal));
+        let last = |(start_ms, end): (u64, &Option<Removal>)| start_ms.max(end.as_ref().map_or(0, |it| it.removed_ms));
+        opt_outs.chain(exemptions).map(last).max().unwrap_or(0)
+    }
+
     fn opt_outs_at(&self, at_ms: u64, has_started: impl Fn(&Suppression) -> bool) -> Vec<LiveFinding> {
         let all = self.opt_outs.iter().filter(|(_, it, removal)| {
             has_started(it) && lasts(removal, at_ms) && it.expires_ms.is_none_or(|end| at_ms < end)

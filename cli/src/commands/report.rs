@@ -114,8 +114,12 @@ pub async fn stats(asked: StatsArgs) -> Result<ExitCode> {
 fn show_report(report: &ComplianceReport) -> Result<()> {
     if let Some(period) = &report.period {
         output::line(format_args!(
-            "tenant {}, {} to {} ({} days)\n",
-            report.tenant, period.start_date, period.end_date, period.days
+            "tenant {}, {} to {} ({} day{})\n",
+            report.tenant,
+            period.start_date,
+            period.end_date,
+            period.days,
+            if period.days == 1 { "" } else { "s" }
         ))?;
     }
     if let Some(audit) = &report.audit {

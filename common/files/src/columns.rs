@@ -175,6 +175,11 @@ pub(super) fn approving_answer(name: &str) -> Option<bool> {
     (keeps != removes).then_some(removes != has("not dont don never"))
 }
 
+/// Whether a column's whole name asks whether to remove a row.
+pub(super) fn asks_for_approval(name: &str) -> bool {
+    is_among("remove delete approved approval approve confirmed", &normal(name))
+}
+
 /// Whether a status says that a request was not granted, or not yet.
 pub(super) fn denies(text: &str) -> bool {
     is_among(

@@ -101,10 +101,27 @@ pub(super) fn reject_messages(input: &Input<'_, '_>) -> Result<(), ListFileError
         if ["<!doctype html", "<html", "<body", "<table"].iter().any(|tag| start.contains(tag)) {
             return Err(ListFileError::WebPage { file: input.name().into() });
         }
-    } else if input.is_at_end() && is_prose(&text_of(head).to_lowercase()) {
-        return Err(ListFileError::Prose { file: input.name().into() });
+    } else if input.is_at_end() {
+        let text = text_of(head).to_lowercase();
+        if is_prose(&text) || is_error_row(&text) {
+            return Err(ListFileError::Prose { file: input.name().into() });
+        }
     }
     Ok(())
+}
+
+/// Whether a whole text is an error in the form of a table, with one row at most: `error,message` or `403,Access denied`.
+fn is_error_row(text: &str) -> bool {
+    let lines: Vec<&str> = text.lines().filter(|line| !line.trim().is_empty()).take(3).collect();
+    let is_error = |line: &&str| {
+        let mut cells = line.split([',', ';', '\t', '|']).map(|cell| cell.trim_matches([' ', '"']));
+        let first = cells.next().unwrap_or_default();
+        // 403 and 503 are area codes too, so a status needs words after it.
+        let is_status = first.parse().is_ok_and(|status: u16| (400..600).contains(&status))
+            && cells.next().is_some_and(|cell| ERROR_WORDS.iter().any(|word| cell.contains(word)));
+        is_status || ["error", "errors", "error code", "error_code"].contains(&first)
+    };
+    lines.len() <= 2 && lines.iter().any(is_error)
 }
 
 /// Whether a whole text is sentences with a few phone numbers at most, rather than a short list under a title.

@@ -1,6 +1,8 @@
 //! The columns that decide whether a row's numbers belong on a list.
 
-use super::columns::{approving_answer, bars, denies, is_other_channel, owner_words, status_bars, yes_or_no};
+use super::columns::{
+    approving_answer, asks_for_approval, bars, denies, is_other_channel, owner_words, status_bars, yes_or_no,
+};
 use super::decode::text_of;
 use super::sample::Content;
 use super::split::{Splitter, is_blank};
@@ -50,7 +52,9 @@ impl Flags {
         }
         let named = approving_answer(name);
         let is_spelled_out = |cell: &str| cell.len() > 1 && yes_or_no(cell) == Some(true);
-        if !content.all(|cell| yes_or_no(cell).is_some()) && !content.any(is_spelled_out) {
+        // An empty `Approved` column approves none of the sampled rows. Its answers may come later.
+        let is_unanswered = content.cells.is_empty() && asks_for_approval(name);
+        if !is_unanswered && !content.all(|cell| yes_or_no(cell).is_some()) && !content.any(is_spelled_out) {
             return self.decisions.push(column);
         }
         // Whatever its name means, a column with one answer in all rows selects none of them.

@@ -14,7 +14,7 @@ const DAY_MS: u64 = 24 * HOUR_MS;
 const MAX_STEP_MS: u64 = DAY_MS;
 /// The same before the first report, counted from the last list load.
 const MAX_FIRST_STEP_MS: u64 = 366 * DAY_MS;
-/// How long audit records and their keys are kept after a jump is confirmed, in case that was a mistake.
+/// How long opt-outs, audit records and their keys are kept after a jump is confirmed, in case that was a mistake.
 pub const GRACE_MS: u64 = 7 * DAY_MS;
 
 /// What the cluster knows about its clock. Times are in milliseconds since 1970.
@@ -48,15 +48,19 @@ impl Catalog {
         (self.level >= TENANT_ISOLATION && now_ms.saturating_sub(last_ms) > max_step_ms).then_some(last_ms)
     }
 
-    /// The time up to which opt-outs may expire. Nothing expires during a restore, or just before the level that detects jumps.
+    /// The time up to which opt-outs may expire. Nothing expires during a restore or a grace period, or just before the level
+    /// that detects jumps.
     pub fn trusted_ms(&self, now_ms: u64) -> u64 {
         let is_rising = self.level < TENANT_ISOLATION && self.next_level().is_some();
-        if is_rising || self.restoring.is_some() { 0 } else { self.clock_jump_from(now_ms).unwrap_or(now_ms) }
+        if is_rising || self.restoring.is_some() {
+            return 0;
+        }
+        Some(self.clock_jump_from(now_ms).unwrap_or(now_ms)).filter(|ms| *ms >= self.clock.grace_until_ms).unwrap_or(0)
     }
 
     /// Whether audit records may be deleted at this time.
     pub fn may_delete_records(&self, now_ms: u64) -> bool {
-        self.trusted_ms(now_ms) == now_ms && now_ms >= self.clock.grace_until_ms
+        self.trusted_ms(now_ms) == now_ms
     }
 
     /// Whether a report of this time would change anything.
@@ -114,11 +118,11 @@ mod tests {
     }
 
     #[test]
-    fn after_a_confirmation_opt_outs_expire_and_records_get_a_grace_period() {
+    fn after_a_confirmation_opt_outs_and_records_get_a_grace_period() {
         let days = (1..=7).map(|day| (LATER + day * DAY_MS, false));
         let reports: Vec<_> = [(NOW, false), (LATER, true)].into_iter().chain(days).collect();
         let confirmed = observed(&reports[..2]);
-        assert_eq!((confirmed.trusted_ms(LATER), confirmed.may_delete_records(LATER)), (LATER, false));
+        assert_eq!((confirmed.trusted_ms(LATER), confirmed.may_delete_records(LATER)), (0, false));
         assert!(observed(&reports).may_delete_records(LATER + GRACE_MS));
     }
 

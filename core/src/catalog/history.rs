@@ -18,8 +18,8 @@ use crate::view::View;
 
 /// The most encoded bytes of all steps. Part of the state machine: every voter must use the same value.
 const MAX_BYTES: u64 = 1 << 20;
-/// How far the clocks of two routers may differ. A step that is further ahead was dated by a wrong clock.
-const MAX_SKEW_MS: u64 = 300_000;
+/// How far the clocks of two routers may differ. A change that is further ahead was dated by a wrong clock.
+pub const MAX_SKEW_MS: u64 = 300_000;
 
 /// The recent changes of the view.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

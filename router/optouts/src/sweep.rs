@@ -158,12 +158,16 @@ mod tests {
     }
 
     #[test]
-    fn after_a_clock_jump_nothing_is_due_until_it_is_confirmed() {
+    fn after_a_clock_jump_nothing_is_due_until_a_week_after_it_is_confirmed() {
         let (fake, now_ms, later_ms) = (Fake::upgraded(), 1_800_000_000_000, 2_000_000_000_000);
         let nodes = [1, 2, 3].map(|node| says(node, later_ms, now_ms + 1));
         fake.change(Change::ObserveClock { now_ms, confirm: false });
         assert_eq!(due(&fake.known().catalog, &nodes), []);
-        fake.change(Change::ObserveClock { now_ms: later_ms, confirm: true });
+        for days_before in (1..=7).rev() {
+            assert_eq!(due(&fake.known().catalog, &nodes), []);
+            let now_ms = later_ms - days_before * 86_400_000;
+            fake.change(Change::ObserveClock { now_ms, confirm: days_before == 7 });
+        }
         assert_eq!(due(&fake.known().catalog, &nodes), [(ShardId(0), later_ms)]);
     }
 

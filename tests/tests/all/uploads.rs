@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use dnc_proto::v1;
 use dnc_proto::v1::upload_service_client::UploadServiceClient;
-use dnc_proto::v1::upload_suppressions_request::Part;
+use dnc_proto::v1::{upload_exemptions_request, upload_removals_request, upload_suppressions_request};
 use dnc_tests::http;
 use dnc_tests::ordinary::ago;
 use serde_json::{Value, json};
@@ -84,13 +84,48 @@ async fn an_upload_can_be_previewed_repeated_and_undone() -> Result<()> {
     upload(&office, REMOVE, "phone,dnc\n3126200000,no\n3126205999,yes\n", 400).await?;
     let removal = upload(&office, REMOVE, "3126200000\n3126205999\n", 200).await?;
     ensure!(removal["removed"] == 2, "each number was added once: {removal}");
+    office.dev.end().await
+}
+
+#[tokio::test]
+async fn a_dry_run_fails_where_the_upload_would_fail_as_a_whole() -> Result<()> {
+    let office = Office::open().await?;
+    upload(&office, &format!("{REMOVE}&dry_run=true&registry=misspelled"), "3126200000\n", 404).await?;
+    let (path, header) = (format!("{EXEMPT}&dry_run=true"), "phone,purchase_date\n");
+    upload(&office, &format!("{path}&replace=true"), header, 400).await?;
+    upload(&office, &path, &format!("{header}3126200000,soon\n"), 207).await?;
+    office.dev.end().await
+}
+
+#[tokio::test]
+async fn files_are_uploaded_in_chunks_over_grpc() -> Result<()> {
+    /// The messages of an upload whose chunks end within a line.
+    macro_rules! parts {
+        ($request:ident, $module:ident, $header:expr, $file:expr) => {{
+            let chunks = $file.as_bytes().chunks(7).map(|chunk| $module::Part::Chunk(chunk.to_vec().into()));
+            let parts = [$module::Part::Header($header)].into_iter().chain(chunks);
+            futures::stream::iter(parts.map(|part| v1::$request { part: Some(part) }).collect::<Vec<_>>())
+        }};
+    }
+    let office = Office::open().await?;
+    let mut client = UploadServiceClient::connect(format!("http://{}", office.dev.grpc())).await?;
 
     let header = v1::UploadSuppressionsHeader { reason: "asked".into(), added_by: "crm".into(), ..Default::default() };
-    let parts = [Part::Header(header), Part::Chunk(b"312620".into()), Part::Chunk(b"0000\n".into())];
-    let parts = futures::stream::iter(parts.map(|part| v1::UploadSuppressionsRequest { part: Some(part) }));
-    let mut client = UploadServiceClient::connect(format!("http://{}", office.dev.grpc())).await?;
-    ensure!(client.upload_suppressions(parts).await?.into_inner().applied == 1);
+    let parts = parts!(UploadSuppressionsRequest, upload_suppressions_request, header, "3126200000\n3126200001\n");
+    ensure!(client.upload_suppressions(parts).await?.into_inner().applied == 2);
+
+    let header = v1::UploadRemovalsHeader { reason: "mistake".into(), ..Default::default() };
+    let parts = parts!(UploadRemovalsRequest, upload_removals_request, header, "3126200001\n");
+    ensure!(client.upload_removals(parts).await?.into_inner().removed == 1);
     office.run("check 3126200000 --expect listed")?;
+    office.run("check 3126200001 --expect clear")?;
+
+    office.run("check 3125550102 --expect listed")?;
+    let header = v1::UploadExemptionsHeader { source: "shop".into(), granted_by: "crm".into(), ..Default::default() };
+    let file = format!("phone,purchase_date\n3125550102,{}\n", ago(30));
+    let parts = parts!(UploadExemptionsRequest, upload_exemptions_request, header, file);
+    ensure!(client.upload_exemptions(parts).await?.into_inner().applied == 1);
+    office.run("check 3125550102 --expect clear")?;
     office.dev.end().await
 }
 

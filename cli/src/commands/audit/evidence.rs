@@ -49,6 +49,12 @@ impl Evidence {
         for witness in &evidence.missing_witnesses {
             output::note(format_args!("witness {witness} has not signed the proofs"));
         }
+        if evidence.proof_has_other_numbers {
+            output::warning(
+                "the proof file has digits that the page withholds, and they may be another person's number; read it with \
+                 `dnc audit verify` before you share it",
+            );
+        }
         std::fs::create_dir_all(&self.out).with_context(|| format!("cannot create {}", self.out.display()))?;
         let [html, proof] =
             ["html", "proof.json"].map(|extension| self.out.join(format!("evidence-{digits}.{extension}")));
@@ -62,6 +68,7 @@ impl Evidence {
             return output::json(&json!({
                 "html": html.display().to_string(), "proof": proof.display().to_string(), "calls": calls,
                 "violations": violations, "undetermined": undetermined, "omissions": evidence.omissions,
+                "proof_has_other_numbers": evidence.proof_has_other_numbers,
             }));
         }
         output::fields([

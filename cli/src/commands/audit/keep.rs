@@ -1,6 +1,7 @@
 //! What is recorded, and for how long.
 
 use anyhow::{Context, Result};
+use dnc_core::audit::Recording;
 use dnc_proto::v1::{AuditPolicy, AuditStatus, EraseAuditRequest, SetAuditPolicyRequest};
 use jiff::civil::Date;
 
@@ -120,6 +121,9 @@ impl Policy {
                 "this replaced the hold \"{}\". A tenant has one hold, so name every open matter in it",
                 plain(&before.hold)
             ));
+        }
+        if !now.hold.is_empty() && now.recording == Recording::Off.as_str() {
+            output::warning("checks are not recorded during this hold; turn recording on with --recording");
         }
         match self.caller.output {
             Output::Json | Output::Jsonl => output::json(&now),

@@ -26,7 +26,7 @@ impl ConfirmClock {
         match (self.caller.output, confirmed.grace_until.as_str()) {
             (Output::Text, "") => output::line(format_args!("the clock shows {}, and has not jumped", confirmed.now)),
             (Output::Text, until) => output::line(format_args!(
-                "confirmed {}: opt-outs expire again now, and audit records after {until}",
+                "confirmed {}: opt-outs and audit records expire again after {until}",
                 confirmed.now
             )),
             _ => output::json(&confirmed),

@@ -147,7 +147,7 @@ enum Act {
     Upgrade(upgrade::Upgrade),
     /// Confirm the cluster's clock after a jump, or after a downtime of more than 1 day.
     ///
-    /// Until then, no opt-out expires and no audit record is deleted. Audit records are kept for 7 more days.
+    /// Until 7 days after that, no opt-out expires and no audit record is deleted.
     ConfirmClock(clock::ConfirmClock),
     /// Write a support bundle: one file of diagnostics, without phone numbers.
     #[command(visible_alias = "support-bundle")]

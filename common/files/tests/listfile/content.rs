@@ -74,6 +74,7 @@ fn a_removal_keeps_rows_that_another_column_does_not_approve() {
     ] {
         assert_eq!(bad_lines(read(name, yes, no)), [(3, LineError::NotApproved)], "{name}");
     }
+    assert_eq!(bad_lines(read("Approved", "", "")), [(2, LineError::NotApproved), (3, LineError::NotApproved)]);
     assert_eq!(bad_lines(read("VIP", "yes", "no")), [(2, LineError::NotApproved), (3, LineError::NotApproved)]);
     for (name, first, second) in
         [("VIP", "no", "no"), ("Email Opt Out", "yes", "no"), ("City", "Newark", ""), ("Status", "new", "sold")]
@@ -105,11 +106,17 @@ fn contradictions_and_mixed_statuses_are_named() {
 
 #[test]
 fn a_short_error_message_is_not_a_list_of_its_support_number() {
-    for content in
-        ["Access denied\nContact support\n201-555-0199\n", r#"{"error":"expired","support_phone":"201-555-0199"}"#]
-    {
+    for content in [
+        "Access denied\nContact support\n201-555-0199\n",
+        r#"{"error":"expired","support_phone":"201-555-0199"}"#,
+        "error,support_phone\nSubscription expired,201-555-0199\n",
+        "status,phone\nERROR,201-555-0199\n",
+        "code,message,support\n403,Access denied,201-555-0199\n",
+    ] {
         assert!(error(content).contains("error message"), "{content}");
     }
+    assert_eq!(numbers("list.csv", "phone,notes\n2015550100,called in error\n"), [A]);
+    assert_eq!(numbers("list.txt", "403,5550100\n").len(), 1);
 }
 
 #[test]

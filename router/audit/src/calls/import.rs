@@ -4,7 +4,9 @@
 use std::collections::BTreeMap;
 use std::io::{Read, Seek};
 
-use dnc_files::{Cells, ColumnMapping, Dates, Options, RejectTable, phone_number, table_with_local_times};
+use dnc_files::{
+    Cells, ColumnMapping, Dates, ListFileError, Options, RejectTable, phone_number, table_with_local_times,
+};
 use dnc_proto::v1::{MadeCall, ReportCallsRequest, ReportCallsResponse, UploadColumn, UploadLine, UploadResult};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
@@ -170,8 +172,10 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
 
     fn rows(&mut self, each: &mut dyn FnMut(u64, Cells)) -> Result<Vec<String>, Error> {
         self.content.rewind().map_err(|_| Error::File("a call log is read twice, so it cannot be a pipe".into()))?;
-        table_with_local_times(&self.name, &mut self.content, &self.reading, each)
-            .map_err(|why| Error::File(why.to_string()))
+        table_with_local_times(&self.name, &mut self.content, &self.reading, each).map_err(|why| match why {
+            ListFileError::Read { file, source } => Error::File(format!("cannot read {file}: {source}")),
+            why => Error::File(why.to_string()),
+        })
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use dnc_cluster::SharedCluster;
-use dnc_core::catalog::history::{Epoch, PastView};
+use dnc_core::catalog::history::{Epoch, MAX_SKEW_MS, PastView};
 use dnc_core::ids::{RequestId, ShardId, TenantId, VersionId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::past::{NumberPast, PastPage, PastQuery};
@@ -39,6 +39,7 @@ pub enum Doubt {
     Unavailable,
     NotRecorded,
     ChecksExpired,
+    WrongClock,
 }
 
 /// The verdict of a call.
@@ -56,16 +57,19 @@ pub struct Facts {
     numbers: HashMap<PhoneNumber, NumberPast>,
     /// Versions that a shard has deleted since the catalog was read.
     deleted: BTreeSet<VersionId>,
+    /// When the shards had responded.
+    read_ms: u64,
 }
 
 impl Doubt {
-    pub const ALL: [Doubt; 6] = [
+    pub const ALL: [Doubt; 7] = [
         Self::ListDeleted,
         Self::BeforeHistory,
         Self::SameSecond,
         Self::Unavailable,
         Self::NotRecorded,
         Self::ChecksExpired,
+        Self::WrongClock,
     ];
 
     pub fn parse(name: &str) -> Option<Doubt> {
@@ -80,6 +84,7 @@ impl Doubt {
             Self::Unavailable => "unavailable",
             Self::NotRecorded => "not_recorded",
             Self::ChecksExpired => "checks_expired",
+            Self::WrongClock => "wrong_clock",
         }
     }
 
@@ -94,6 +99,7 @@ impl Doubt {
             Self::Unavailable => "a part of the system was unavailable when the call was reported",
             Self::NotRecorded => "the call was reported to a release that stored no verdict",
             Self::ChecksExpired => "checks from the 31 days before the call are past their retention period",
+            Self::WrongClock => "an opt-out or exemption of the number was changed while the system's clock was ahead",
         }
     }
 
@@ -134,9 +140,10 @@ impl Facts {
     /// Queries the shards. A router whose catalog is behind theirs waits for the newer one.
     pub async fn fetch(cluster: &SharedCluster, tenant: TenantId, calls: &[Call], deadline: Instant) -> Facts {
         loop {
-            let mut facts =
-                Facts { tenant, known: cluster.known(), numbers: HashMap::default(), deleted: BTreeSet::new() };
+            let (numbers, deleted) = Default::default();
+            let mut facts = Facts { tenant, known: cluster.known(), numbers, deleted, read_ms: 0 };
             let revision = facts.query(cluster, calls, deadline).await;
+            facts.read_ms = dnc_clock::now_ms();
             if revision <= facts.known.catalog.revision {
                 return facts;
             }
@@ -226,6 +233,10 @@ impl Facts {
                 if self.known.catalog.level < TENANT_ISOLATION { Doubt::NotRecorded } else { Doubt::Unavailable };
             return CallVerdict { judgement: Err(doubt), pending: None };
         };
+        if past.latest_ms() > self.read_ms + MAX_SKEW_MS {
+            // The change has been made, but whether before or after the call is unknown.
+            return CallVerdict { judgement: Err(Doubt::WrongClock), pending: None };
+        }
         let named = |name: &String| Some(name.clone()).filter(|name| !name.is_empty());
         let scope = CallScope { tenant: self.tenant, brand: named(&call.brand), campaign: named(&call.campaign) };
         let now = Now { today: words::day(at_ms), ms: at_ms };

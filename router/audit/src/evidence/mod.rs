@@ -22,12 +22,14 @@ use jiff::civil::Date;
 use jiff::tz::TimeZone;
 use tokio::time::Instant;
 
+use self::sentences::Writer;
 use crate::archive::name::RecordId;
 use crate::archive::{Omissions, Scope};
 use crate::calls::verdict::past_of;
 use crate::filter::{self, Filter};
 use crate::report::events::{self, EventReader};
-use crate::report::findings::{Conclusion, Finding, Matcher, WINDOW_DAYS};
+use crate::report::findings::{Conclusion, Finding, Matcher, WINDOW_DAYS, WINDOW_MS};
+use crate::report::recording::RecordingTimeline;
 use crate::search::{CATCH_UP, matching};
 use crate::{Audit, Error, LONG, words};
 
@@ -98,6 +100,13 @@ impl Audit {
                 let gaps = if kind == Kind::Changes { Vec::new() } else { walk.omissions().gaps.clone() };
                 omissions.merge(&Omissions { gaps, ..walk.omissions().clone() });
             }
+            let mut recording = RecordingTimeline::default();
+            // A policy has no number, so the index cannot find it.
+            let mut walk = self.walk(&log, Scope::days(&folder, Date::MIN..=last, Some(Kind::Changes))).await?;
+            while let Some((_, block)) = walk.next().await? {
+                block.iter().for_each(|block| recording.take(block, &events::outcomes(block)));
+            }
+            omissions.recording_off = recording.was_off(times.start().saturating_sub(WINDOW_MS)..=*times.end());
             let mut matcher = Matcher::new(
                 omissions.expired.iter().filter(|(_, kind)| *kind == Kind::Checks).map(|(day, _)| *day).collect(),
             );
@@ -130,6 +139,7 @@ impl Audit {
                 calls: dossier.findings.len() as u64,
                 violations,
                 undetermined,
+                proof_has_other_numbers: dossier.has_other_numbers(),
                 omissions: dossier.omissions,
                 missing_witnesses,
             })
@@ -175,6 +185,12 @@ fn time_of(record: &v1::AuditRecord) -> u64 {
 }
 
 impl Dossier {
+    /// Whether text that was entered with a record has digits that the page withholds. A proof cannot leave them out.
+    fn has_other_numbers(&self) -> bool {
+        let writer = Writer { zone: &self.zone, number: self.number };
+        self.records.values().any(|record| writer.withholds_from(record))
+    }
+
     /// The counts of violations and of undetermined calls.
     fn counts(&self) -> (u64, u64) {
         let count = |is: fn(Conclusion) -> bool| self.findings.iter().filter(|it| is(it.conclusion)).count() as u64;

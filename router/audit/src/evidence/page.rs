@@ -71,13 +71,17 @@ pub fn html(dossier: &Dossier, proof: &str) -> String {
         hex(&sha256(proof.as_bytes())),
         escaped(&dossier.checkpoint)
     );
+    if dossier.has_other_numbers() {
+        body += "<p>The digits that this page withholds are in the proof file, because a record cannot be proven in part.</p>\n";
+    }
     document(&title, &body)
 }
 
 fn summary(dossier: &Dossier) -> String {
     let (calls, (violations, undetermined)) = (dossier.findings.len() as u64, dossier.counts());
     let mut lines = vec![match calls {
-        0 => "No call to this number was reported for this period.".into(),
+        0 if dossier.omissions.is_empty() => "No call to this number was reported for this period.".into(),
+        0 => "The available records have no call to this number in this period.".into(),
         _ => call_counts(calls, violations, undetermined),
     }];
     lines.extend(dossier.omissions.iter().map(|omission| format!("Incomplete: {omission}.")));
@@ -99,7 +103,7 @@ fn call(dossier: &Dossier, finding: &Finding, writer: &Writer<'_>) -> String {
         Conclusion::Undetermined(doubt) => (
             "doubt",
             "cannot be determined",
-            Some(format!("This call cannot be determined, because {}.", doubt.explanation())),
+            Some(format!("Whether this call was allowed cannot be determined, because {}.", doubt.explanation())),
         ),
     };
     let mut lines: Vec<String> = conclusion.into_iter().collect();

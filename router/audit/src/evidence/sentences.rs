@@ -27,6 +27,11 @@ const CALL_FIELDS: [(&str, &str); 12] = [
     ("called_party", "called party"),
 ];
 
+/// The details of a change that a person enters.
+const ENTERED: [&str; 5] = ["added_by", "removed_by", "granted_by", "reason", "scope"];
+/// The start of the call ID of a scrub's checks.
+const SCRUB: &str = "scrub";
+
 /// Writes for one consumer.
 pub struct Writer<'a> {
     pub zone: &'a TimeZone,
@@ -91,6 +96,14 @@ impl Writer<'_> {
             }
         }
         masked
+    }
+
+    /// Whether entered text of a record has other people's numbers.
+    pub fn withholds_from(&self, record: &AuditRecord) -> bool {
+        let names = CALL_FIELDS.map(|(name, _)| name).into_iter().filter(|name| *name != "calling_number");
+        let details = names.chain(ENTERED).map(|name| detail(record, name));
+        let call_id = Some(&*record.call_id).filter(|id| !id.starts_with(SCRUB));
+        details.chain(call_id).chain([&*record.brand, &*record.campaign]).any(|text| self.text(text) != text)
     }
 
     /// A verdict, as a phrase that follows "was".
@@ -164,13 +177,18 @@ impl Writer<'_> {
         };
         match record.event.as_str() {
             "check" => {
-                let how = match record.call_id.strip_prefix("scrub") {
+                let how = match record.call_id.strip_prefix(SCRUB) {
                     Some(_) => format!("scrubbed in a lead file ({})", record.call_id),
                     None if record.call_id.is_empty() => "checked".into(),
                     None => format!("checked (call ID {})", self.text(&record.call_id)),
                 };
                 let verdict = self.verdict(record, &record.verdict, &record.unknown_cause);
-                format!("The number was {how}. The result was {verdict}.{}", until(words::VALID_UNTIL))
+                let scope: String = [("brand", &record.brand), ("campaign", &record.campaign)]
+                    .iter()
+                    .filter(|(_, name)| !name.is_empty())
+                    .map(|(kind, name)| format!(" for the {kind} {}", self.text(name)))
+                    .collect();
+                format!("The number was {how}{scope}. The result was {verdict}.{}", until(words::VALID_UNTIL))
             }
             words::SUPPRESSED => {
                 let whose = if detail(record, "origin") == "company" {

@@ -3,12 +3,10 @@
 //! Calls are read first, then changes, then checks. Records of numbers that were never called are dropped by a Bloom filter. The rest
 //! is sorted by number, on disk if needed, so memory does not depend on the count of calls.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use dnc_core::audit::Recording;
 use dnc_core::generate::mix;
 use dnc_proof::block::Block;
 use dnc_proof::entry::{Cause, Kind};
@@ -19,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::events::{self, Event, EventReader, TOLERANCE_MS};
 use super::findings::{Finding, Matcher, SAME_CALL_MS, WINDOW_DAYS};
+use super::recording::RecordingTimeline;
 use super::sort::Sorter;
 use super::tally::Tally;
 use crate::archive::name::BlockName;
@@ -37,8 +36,7 @@ pub struct Evaluation {
     reader: EventReader,
     called: BloomFilter,
     events: Sorter<Event>,
-    /// From each of these times on, whether the recording of checks was off.
-    recording_off: BTreeMap<u64, bool>,
+    recording: RecordingTimeline,
     /// The totals of the days.
     pub tally: Tally,
     /// What the records that were read lack.
@@ -81,7 +79,7 @@ impl Audit {
             reader: EventReader::new(&self.cluster.known().catalog),
             called: BloomFilter::with_num_bits(bits as usize).hashes(3),
             events: Sorter::new(Arc::clone(&self.spool_dir), RUN_LENGTH),
-            recording_off: BTreeMap::new(),
+            recording: RecordingTimeline::default(),
             tally,
             omissions: Omissions { behind, ..of_calls },
         };
@@ -108,22 +106,18 @@ impl Audit {
             evaluation.omissions.merge(&omissions);
         }
         let (from_ms, until_ms) = (words::midnight(*around(WINDOW_DAYS).start()), *evaluation.times.end());
-        let at_start = evaluation.recording_off.range(..from_ms).next_back();
-        let mut settings = at_start.into_iter().chain(evaluation.recording_off.range(from_ms..=until_ms));
-        evaluation.omissions.recording_off = settings.any(|(_, is_off)| *is_off);
+        evaluation.omissions.recording_off = evaluation.recording.was_off(from_ms..=until_ms);
         Ok(evaluation)
     }
 }
 
 impl Evaluation {
     fn take(&mut self, name: &BlockName, block: &Block) -> io::Result<()> {
-        let Self { times, reader, called, events, recording_off, tally, .. } = self;
+        let Self { times, reader, called, events, recording, tally, .. } = self;
         let outcomes = events::outcomes(block);
         tally.take(name, block, &outcomes, reader);
         if name.shelf.kind == Kind::Changes {
-            let settings = events::timed(block, &outcomes).map(|(at_ms, it)| (at_ms, it.detail("recording")));
-            let settings = settings.filter(|(_, recording)| !recording.is_empty());
-            recording_off.extend(settings.map(|(at_ms, recording)| (at_ms, recording == Recording::Off.as_str())));
+            recording.take(block, &outcomes);
         }
         let wanted = |number: u64, at_ms: u64| match name.shelf.kind {
             Kind::Calls if at_ms + SAME_CALL_MS < *times.start() || at_ms > times.end() + SAME_CALL_MS => false,

@@ -20,7 +20,7 @@ use crate::words::{self, moment};
 
 /// How long a check can count: 16 CFR 310.4(b)(3)(iv).
 pub const WINDOW_DAYS: u16 = 31;
-const WINDOW_MS: u64 = WINDOW_DAYS as u64 * 86_400_000;
+pub const WINDOW_MS: u64 = WINDOW_DAYS as u64 * 86_400_000;
 /// Two reports of a call differ by less than this if only one of them has milliseconds.
 pub const SAME_CALL_MS: u64 = 1_000;
 /// The most checks of one number, and the most calls to it within a second, that are kept in memory.
@@ -103,7 +103,9 @@ impl ViolationKind {
     /// A clause about the call.
     pub fn explanation(self) -> &'static str {
         match self {
-            Self::Unchecked => "no check of the number is recorded in the 31 days before the call",
+            Self::Unchecked => {
+                "the 31 days before the call have no recorded check of the number that applies to the call's brand and campaign"
+            }
             Self::Listed => "the number was LISTED when it was checked, or at the time of the call",
             Self::Unknown => "the number could not be verified when it was checked, or at the time of the call",
             Self::OptedOut => "the number was on the internal DNC list at the time of the call",

@@ -5,6 +5,7 @@ mod evaluation;
 pub mod events;
 pub mod findings;
 pub mod page;
+pub mod recording;
 mod safe_harbor;
 mod sort;
 mod tally;

@@ -62,7 +62,10 @@ pub fn tables(audit: &v1::AuditReport) -> Vec<Table> {
         ],
         vec![row("Reported calls after an opt-out", opt_outs.calls_after)],
         vec![row("Reported calls between a request and its entry", opt_outs.calls_after_request)],
-        vec![row("Longest time from an opt-out to a later CLEAR result (ms; 0 if none)", opt_outs.honoured_within_ms)],
+        vec![row(
+            "Longest that checks still returned CLEAR after an opt-out, in milliseconds",
+            opt_outs.honoured_within_ms,
+        )],
     ];
     let safeguard = |one: &v1::Safeguard| {
         let status = match one.state.as_str() {
@@ -190,21 +193,28 @@ fn legend(audit: &v1::AuditReport) -> String {
         (NOT_MET, "The records show at least one failure.".into()),
         (UNDETERMINED, "The records show no failure, but are not enough to rule one out.".into()),
     ];
-    let kinds = ViolationKind::ALL.map(|kind| (kind.as_str(), format!("A violation: {}.", kind.explanation())));
-    let doubts = Doubt::ALL
-        .map(|doubt| (doubt.as_str(), format!("A call cannot be determined, because {}.", doubt.explanation())));
+    let kinds = ViolationKind::ALL.map(|kind| (kind.as_str(), sentence(kind.explanation())));
+    let doubts = Doubt::ALL.map(|doubt| (doubt.as_str(), sentence(doubt.explanation())));
     let of_checks = audit.listed_by_reason.keys().chain(audit.unknown_by_cause.keys());
     let used: BTreeSet<&String> = of_checks.chain(audit.first_violations.iter().flat_map(|it| &it.reasons)).collect();
-    let reasons =
-        used.into_iter().map(|name| (name.as_str(), format!("A number was not CLEAR, because {}.", reason(name))));
-    let terms: String = statuses
-        .into_iter()
-        .chain(kinds)
-        .chain(doubts)
-        .chain(reasons)
-        .map(|(term, text)| format!("<dt>{term}</dt><dd>{text}</dd>\n"))
-        .collect();
-    format!("<h2>Legend</h2>\n{TERMS}<dl>\n{terms}</dl>\n")
+    let reasons = used.into_iter().map(|name| (name.as_str(), sentence(reason(name))));
+    let groups: [(&str, Vec<(&str, String)>); 4] = [
+        ("Status of a requirement", statuses.into()),
+        ("Types of violation", kinds.into()),
+        ("Why it cannot be determined whether a call was allowed", doubts.into()),
+        ("Why a number was not CLEAR", reasons.collect()),
+    ];
+    let group = |(title, terms): &(&str, Vec<(&str, String)>)| {
+        let terms: String = terms.iter().map(|(term, text)| format!("<dt>{term}</dt><dd>{text}</dd>\n")).collect();
+        format!("<h3>{title}</h3>\n<dl>\n{terms}</dl>\n")
+    };
+    let groups: String = groups.iter().filter(|(_, terms)| !terms.is_empty()).map(group).collect();
+    format!("<h2>Legend</h2>\n{TERMS}{groups}")
+}
+
+fn sentence(clause: &str) -> String {
+    let mut letters = clause.chars();
+    letters.next().into_iter().flat_map(char::to_uppercase).chain(letters).chain(['.']).collect()
 }
 
 #[cfg(test)]

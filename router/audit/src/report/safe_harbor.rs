@@ -18,9 +18,9 @@ pub const NOT_ASSESSED: [&str; 5] = [
 pub fn of(report: &v1::AuditReport, safety: Safety, counted_checks: u64) -> Vec<v1::Safeguard> {
     let opt_outs = report.opt_outs.unwrap_or_default();
     let (recorded, calls, gaps) = (report.checks + report.erased_checks, report.calls, report.gaps.len());
-    let doubt = |undetermined: u64| match (undetermined, calls) {
+    let doubt = |undetermined: u64, what: &str| match undetermined {
         _ if safety.lacks_calls => Some("Records of calls in this period may be missing.".to_owned()),
-        (1.., _) => Some(format!("Reported calls that cannot be determined: {undetermined}.")),
+        1.. => Some(format!("Reported calls whose {what} unknown: {undetermined}.")),
         _ => None,
     };
     let lost_opt_outs =
@@ -34,13 +34,14 @@ pub fn of(report: &v1::AuditReport, safety: Safety, counted_checks: u64) -> Vec<
         safeguard(
             "National DNC Registry version no more than 31 days old (iv)",
             safety.oldest_federal_days > Some(MAX_LIST_AGE_DAYS.into()),
-            doubt(safety.calls_without_lists).or(safety.oldest_federal_days.is_none().then(String::new)),
+            doubt(safety.calls_without_lists, "list versions are")
+                .or(safety.oldest_federal_days.is_none().then(String::new)),
             oldest,
         ),
         safeguard(
             "Each reported call was scrubbed and CLEAR (iv)",
             report.violations > 0,
-            doubt(report.undetermined).or_else(no_calls).or_else(lost_opt_outs),
+            doubt(report.undetermined, "verdict is").or_else(no_calls).or_else(lost_opt_outs),
             format!(
                 "Reported calls that were not CLEAR or had no valid CLEAR check: {} of {calls}.",
                 report.violations
@@ -49,7 +50,7 @@ pub fn of(report: &v1::AuditReport, safety: Safety, counted_checks: u64) -> Vec<
         safeguard(
             "Internal DNC list maintained and honored (iii)",
             opt_outs.calls_after + opt_outs.calls_after_request > 0,
-            doubt(safety.calls_without_opt_outs).or_else(no_calls).or_else(lost_opt_outs),
+            doubt(safety.calls_without_opt_outs, "opt-out status is").or_else(no_calls).or_else(lost_opt_outs),
             format!(
                 "Opt-outs added: {}. Reported calls after an opt-out: {}. Between a request and its entry: {}.",
                 opt_outs.added, opt_outs.calls_after, opt_outs.calls_after_request
@@ -58,9 +59,14 @@ pub fn of(report: &v1::AuditReport, safety: Safety, counted_checks: u64) -> Vec<
         safeguard(
             "Records of the scrubbing process maintained (iv)",
             gaps > 0 || recorded < counted_checks,
-            (recorded + safety.checked_calls == 0).then(|| "No checks were recorded in this period.".into()),
+            match (report.erased_checks, recorded + safety.checked_calls) {
+                (0, 0) => Some("No checks were recorded in this period.".into()),
+                (0, _) => None,
+                (erased, _) => Some(format!("Checks that were recorded and then erased on request: {erased}.")),
+            },
             format!(
-                "Checks in the audit log: {recorded}. Checks counted by the system: {counted_checks}. Known gaps in the log: {gaps}."
+                "Checks in the audit log: {}. Checks counted by the system: {counted_checks}. Known gaps in the log: {gaps}.",
+                report.checks
             ),
         ),
     ]

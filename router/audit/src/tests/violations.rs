@@ -4,6 +4,9 @@ use dnc_clock::{time, today};
 use dnc_cluster::testing::listed;
 use dnc_core::audit::{Actor, Policy};
 use dnc_core::catalog::{Change, Decision};
+use dnc_core::command::{Addition, ShardCommand};
+use dnc_core::ids::{RequestId, ShardId};
+use dnc_core::suppression::{Origin, Suppression};
 use dnc_core::tenant::SettingsPatch;
 use dnc_proof::facts::Outcome;
 
@@ -162,7 +165,7 @@ async fn the_federal_lists_age_counts_to_the_call_whatever_its_maximum_age_and_t
 }
 
 #[tokio::test]
-async fn a_report_says_that_recording_was_off_in_its_range() {
+async fn a_report_and_evidence_say_that_recording_was_off_in_their_range() {
     let desk = with_history().await;
     let is_named = |report: v1::AuditReport| report.omissions.iter().any(|it| it.contains("recording was off"));
     assert!(!is_named(desk.report(today()..=today()).await));
@@ -171,4 +174,46 @@ async fn a_report_says_that_recording_was_off_in_its_range() {
     desk.fake.change(Change::PatchTenant(patch.into()));
     assert!(is_named(desk.report(today()..=today()).await));
     assert!(!is_named(report_of_calls(&desk, &[ANN]).await), "it was on until after yesterday");
+    let omissions = desk.evidence(ANN).await.expect("evidence").omissions;
+    assert!(omissions.iter().any(|it| it.contains("recording was off")), "{omissions:?}");
+}
+
+#[tokio::test]
+async fn a_call_is_not_clear_if_its_number_opted_out_while_the_clock_was_ahead() {
+    let desk = with_history().await;
+    clear_until(&desk, ANN, None).await;
+    let (added_ms, catalog) = (now_ms() + 2_200 * DAY_MS, &desk.fake.known().catalog);
+    let suppression = Suppression {
+        id: RequestId(1),
+        tenant: DEFAULT_TENANT_ID,
+        scope: dnc_core::suppression::Scope::Tenant,
+        origin: Origin::Consumer,
+        added_ms,
+        requested_ms: None,
+        expires_ms: None,
+        verified_ms: added_ms,
+        details: Vec::new(),
+    };
+    let registry = catalog.registry_named("internal").expect("created").id;
+    let shard = ShardId(number(ANN).block().shard(catalog.shard_map.shards()));
+    let command = ShardCommand::Suppress(Addition { number: number(ANN), registry, suppression });
+    desk.fake.shared().write(shard, &command, Instant::now() + LONG).await.expect("written");
+    let report = report_of_calls(&desk, &[ANN]).await;
+    assert_eq!(report.undetermined_by_cause.get("wrong_clock"), Some(&1), "{report:?}");
+    assert_eq!(states(&report)[..3], ["no_evidence"; 3]);
+}
+
+#[tokio::test]
+async fn evidence_says_when_its_proofs_have_a_number_that_the_page_withholds() {
+    let desk = with_history().await;
+    for (phone_number, transferred_to) in [(ANN, BOB), (BOB, "")] {
+        let (phone_number, called_at) = (phone_number.into(), time(called_ms()));
+        let call =
+            v1::MadeCall { phone_number, called_at, transferred_to: transferred_to.into(), ..Default::default() };
+        let calls = v1::ReportCallsRequest { calls: vec![call] };
+        desk.audit.report_calls(DEFAULT_TENANT_ID, calls, LONG).await.expect("recorded");
+    }
+    let evidence = desk.evidence(ANN).await.expect("evidence");
+    assert!(evidence.proof_has_other_numbers && !evidence.html.contains(&BOB[2..]));
+    assert!(!desk.evidence(BOB).await.expect("evidence").proof_has_other_numbers);
 }

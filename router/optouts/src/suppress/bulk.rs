@@ -163,6 +163,13 @@ impl Suppressions {
         Ok(answer)
     }
 
+    /// Fails unless removals from this registry and scope are possible, whatever their numbers.
+    pub(crate) async fn validate_removal(&self, tenant: TenantId, registry: &str, scope: &str) -> Result<(), Error> {
+        let known = self.catalog(&[named(registry)]).await?;
+        scopes::of_removal(&known.catalog, tenant, scope)?;
+        live(&known, tenant, named(registry)).map(drop)
+    }
+
     async fn remove_item(&self, tenant: TenantId, target: &Target, which: Which, why: &Why) -> BulkItem {
         let done = if Instant::now() < target.deadline {
             self.release(tenant, target, which, why).await

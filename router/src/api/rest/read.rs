@@ -84,6 +84,10 @@ impl<T: DeserializeOwned> Params<T> {
 /// Explains serde's error without the request's own text, which could be a phone number.
 fn query_error(error: &str) -> String {
     let is_names = |text: &&str| !text.bytes().any(|byte| byte.is_ascii_digit());
+    // serde takes this name from the type, not from the request.
+    if let Some((_, name)) = error.rsplit_once("missing field `").filter(|(_, name)| is_names(name)) {
+        return format!("{}: is required", name.trim_end_matches('`'));
+    }
     match error
         .rsplit_once("`, expected ")
         .filter(|_| error.contains("unknown field"))

@@ -90,6 +90,8 @@ impl Exemptions {
         report.result.valid = rows.len() as u64;
 
         let stopped = |why: anyhow::Error| Error::Stopped { why: format!("{why:#}"), done: 0 };
+        // A dry run returns invalid rows. A fault that no row stands for fails it, as it would fail the upload.
+        let is_preview = header.dry_run && (fault.is_none() || report.result.rejected > 0 || header.withdrawals_only);
         let (mut left_out, mut objection) = (LeftOut::default(), fault);
         if header.replace {
             left_out = replace::left_out(store, &header.source, &rows, &unreadable).await.map_err(stopped)?;
@@ -100,7 +102,7 @@ impl Exemptions {
             }
         }
         report.result.removed = left_out.count();
-        if header.dry_run {
+        if is_preview {
             report.result.notes.extend(objection);
             return Ok(report.finish());
         }

@@ -62,6 +62,7 @@ impl Suppressions {
         if !dry_run {
             Invalid::require("reason", &reason, MAX_TEXT)?;
         }
+        self.validate_removal(tenant, &registry, &scope).await?;
         file.reading.purpose = Purpose::OptOutRemoval;
         let usual = BulkRemoval { registry, reason, removed_by, scope, partial: true, ..BulkRemoval::default() };
         let settings = Settings { request: request_id(&header.request_id)?, csv_column, partial, dry_run };
