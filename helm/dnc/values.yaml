@@ -111,7 +111,7 @@ nodes:
   replicas: 3
   # Any setting from deploy/node.toml.
   config: {}
-  # The pod label that holds the failure zone. Kubernetes 1.35 and later set this one. Without it, all nodes are in one zone.
+  # The pod label that holds the failure zone of nodes and voters. Kubernetes 1.35 and later set this one. Without it, all nodes are in one zone.
   zoneLabel: topology.kubernetes.io/zone
   # The most nodes that one upgrade can remove. Each is drained first.
   scaleDownMax: 8

@@ -194,6 +194,10 @@ DncClockWrong:
   fires: {at: 10m, series: {'dnc_clock_off_seconds{instance="a",of="router"}': "-864000x60", 'dnc_clock_off_seconds{instance="b",of="router"}': "0x60"}}
   quiet: {at: 10m, series: {'dnc_clock_off_seconds{instance="a",of="router"}': "0x60", 'dnc_clock_off_seconds{instance="a",of="nodes"}': "0x60"}}
 
+DncZoneCritical:
+  fires: {at: 40m, series: {'dnc_zones_critical{instance="a"}': "1x60", 'dnc_zones{instance="a"}': "3x60"}}
+  quiet: {at: 40m, series: {'dnc_zones_critical{instance="a"}': "1x60", 'dnc_zones{instance="a"}': "2x60"}}
+
 DncClockJumped:
   fires: {at: 10m, series: {'dnc_clock_jump_seconds{instance="a"}': "172800x60"}}
   quiet: {at: 10m, series: {'dnc_clock_jump_seconds{instance="a"}': "0x60"}}

@@ -40,6 +40,12 @@ pub struct Options {
     /// So many damaged nodes may be replaced by themselves at a time; 0 for none.
     #[serde(default = "default_repairs_at_once")]
     pub repairs_at_once: usize,
+    /// Whether replicas are moved onto new nodes without an operator.
+    #[serde(default)]
+    pub auto_rebalance: bool,
+    /// Failure zone, for the cluster status.
+    #[serde(default)]
+    pub zone: String,
     /// When the disk counts as full or stalled: then the voter leaves leading and writing to others.
     #[serde(default = "default_disk")]
     pub disk: DiskOptions,
@@ -141,6 +147,8 @@ impl Options {
             initial_nodes: default_initial_nodes(),
             replace_after_s: default_replace_after_s(),
             repairs_at_once: default_repairs_at_once(),
+            auto_rebalance: false,
+            zone: String::new(),
             disk: default_disk(),
             raft: HostOptions::default(),
             is_open: false,

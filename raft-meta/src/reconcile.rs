@@ -124,7 +124,7 @@ pub(crate) async fn propose(group: &Group, change: &Change) {
         Change::Found(_) => "bootstrap the cluster",
         Change::CreateRegistry { .. } => "create an initial registry",
         Change::PlaceShards(_) => "place the shards",
-        Change::AdoptPlan { .. } => "plan to rebuild the replicas of unreachable or corrupt nodes",
+        Change::AdoptPlan { .. } => "plan to rebuild or move replicas",
         Change::GrantRepair { .. } => "approve discarding a corrupt node's data",
         Change::RetireNode { .. } => "retire a corrupt node",
         Change::FinishMove { .. } => "finish a move",

@@ -56,6 +56,7 @@ struct Inner {
     voters: Vec<Voter>,
     /// See [`Options::is_open`].
     is_open: bool,
+    zone: String,
     others: Others,
     /// Known when the voters have agreed.
     bootstrap: OnceLock<Bootstrap>,
@@ -95,6 +96,7 @@ impl Service {
                 me,
                 voters: options.voters.clone(),
                 is_open: options.is_open,
+                zone: options.zone.clone(),
                 others,
                 bootstrap: OnceLock::new(),
                 group: OnceLock::new(),
@@ -291,6 +293,7 @@ impl MetaService for Service {
             addresses: self.inner.voters.iter().map(|voter| voter.service.clone()).collect(),
             certificate_ends_ms: self.inner.tls.ends_ms(),
             is_open: self.inner.is_open,
+            zone: self.inner.zone.clone(),
         }))
     }
 

@@ -158,6 +158,7 @@ async fn run_on(
     background.spawn(state.imports.clone().keep_pruning(serving.clone()));
     background.spawn(state.syncs.clone().follow_schedules());
     background.spawn(state.backups.clone().follow_schedule());
+    background.spawn(state.operators.clone().measure_zones(serving.clone()));
     background.spawn(sync::tell_ages(state.cluster.clone(), serving.clone()));
     if let Some(keys) = token_keys {
         background.spawn(keys.follow(serving.clone()));

@@ -88,7 +88,7 @@ pub async fn run(world: World, id: u64) -> anyhow::Result<()> {
     };
     let seat = Seat { group: group.clone(), published: published.clone(), host: host.clone() };
     let dial = rpc::dial(host.port().clone());
-    let care = RepairPolicy { replace_after: Duration::ZERO, repairs_at_once: 1 };
+    let care = RepairPolicy { replace_after: Duration::ZERO, repairs_at_once: 1, auto_rebalance: false };
     let founds = async {
         group.initialize((1..=u64::from(VOTERS)).collect::<BTreeSet<_>>()).await;
         loop {

@@ -55,14 +55,16 @@ enum Act {
         at: Place,
         /// Backup name, as shown by `dnc backup list`.
         name: String,
-        /// Confirm that no opt-outs since the backup need to be re-entered, so that numbers can be CLEAR as soon as the
-        /// restore is complete.
+        /// Confirm that nothing has changed since the backup, so that numbers can be CLEAR as soon as the restore is
+        /// complete. Without it, all rollouts are restored as enforced.
         #[arg(long)]
         confirm: bool,
         #[command(flatten)]
         caller: Caller,
     },
-    /// Confirm that all opt-outs since the restored backup have been re-entered, so that numbers can be CLEAR.
+    /// Confirm that all changes since the restored backup have been re-entered, so that numbers can be CLEAR.
+    ///
+    /// They include opt-outs, revoked exemptions, list loads, added litigators, rules, settings, legal holds and erasures.
     Confirm {
         #[command(flatten)]
         caller: Caller,
@@ -142,8 +144,12 @@ fn print(done: &BackupResult, what: &str, how: Output) -> Result<()> {
     }
     if done.unconfirmed {
         output::line(format_args!(
-            "unlisted numbers are UNKNOWN until you re-enter the opt-outs received after {began_at} and \
-             run: dnc backup confirm"
+            "all rollouts are enforced, and unlisted numbers are UNKNOWN. Re-enter what changed after {began_at}:\n  \
+             - opt-outs, removals, and granted or revoked exemptions\n  \
+             - list loads, and numbers added to a list, such as litigators\n  \
+             - rules, registries, tenants and their settings, and webhooks\n  \
+             - legal holds and erasures\n\
+             then run: dnc backup confirm"
         ))?;
     }
     Ok(())
@@ -160,11 +166,12 @@ fn table(backups: &[Backup]) -> Result<()> {
             if_complete(backup.revision.to_string()),
             if_complete(backup.shards.to_string()),
             if_complete(output::thousands(backup.bytes)),
+            plain(&backup.cluster_id),
             plain(&backup.problem),
         ]
     };
     let rows: Vec<_> = backups.iter().map(row).collect();
-    output::table(&["NAME", "STATE", "STARTED", "REVISION", "SHARDS", "BYTES", "PROBLEM"], &rows)
+    output::table(&["NAME", "STATE", "STARTED", "REVISION", "SHARDS", "BYTES", "CLUSTER", "PROBLEM"], &rows)
 }
 
 /// How far it is, on stderr while that is a terminal.

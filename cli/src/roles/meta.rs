@@ -40,6 +40,9 @@ pub struct Flags {
     /// All voters, including this one, as id=service/raft. Both addresses are host:port.
     #[arg(long, value_name = "VOTERS", value_delimiter = ',')]
     voters: Option<Vec<String>>,
+    /// Failure zone, with the same names as the nodes' zones.
+    #[arg(long)]
+    zone: Option<String>,
     /// Number of shards in a new cluster. It cannot be changed later.
     #[arg(long, value_name = "N")]
     shards: Option<u32>,

@@ -92,6 +92,16 @@ pub fn fill(places: &[Vec<NodeId>], sites: &[Site]) -> Vec<Move> {
     planning.moves
 }
 
+/// Only the moves that spread each shard's replicas over zones.
+pub fn across_zones(replicas: &[Vec<NodeId>], sites: &[Site]) -> Vec<Move> {
+    if sites.iter().all(|site| site.zone == sites[0].zone) {
+        return Vec::new();
+    }
+    let mut planning = Planning::new(replicas, sites);
+    planning.part_zones();
+    planning.moves
+}
+
 /// How replicas lie.
 pub fn spread(replicas: &[Vec<NodeId>], sites: &[Site]) -> Spread {
     let zones: BTreeMap<NodeId, &str> = sites.iter().map(|site| (site.node, site.zone.as_str())).collect();
@@ -175,9 +185,9 @@ impl<'a> Planning<'a> {
 
     fn crowded(&self, shard: usize) -> Option<(NodeId, NodeId)> {
         let replicas = &self.replicas[shard];
-        let shares =
-            |node: &&NodeId| replicas.iter().any(|other| other != *node && self.zone(*other) == self.zone(**node));
-        let from = *replicas.iter().filter(shares).max_by_key(|node| (self.load[*node], **node))?;
+        let crowding = |node: NodeId| replicas.iter().filter(|other| self.zone(**other) == self.zone(node)).count();
+        let from = replicas.iter().copied().max_by_key(|node| (crowding(*node), self.load[node], *node));
+        let from = from.filter(|node| crowding(*node) > 1)?;
         let to = self.best(shard, from)?;
         (self.zones_with(shard, from, to) > self.zones_with(shard, from, from)).then_some((from, to))
     }
@@ -233,10 +243,10 @@ impl<'a> Planning<'a> {
         self.sites.values().filter(free).map(|site| site.node)
     }
 
-    /// Zones of the shard's replicas if one goes from here to there.
+    /// How well a shard is spread if one replica moves: the count of pairs of its replicas that are in different zones.
     fn zones_with(&self, shard: usize, from: NodeId, to: NodeId) -> usize {
-        let nodes = self.replicas[shard].iter().map(|node| if *node == from { to } else { *node });
-        nodes.map(|node| self.zone(node)).collect::<BTreeSet<_>>().len()
+        let zones = || self.replicas[shard].iter().map(|node| self.zone(if *node == from { to } else { *node }));
+        zones().map(|zone| zones().filter(|other| *other != zone).count()).sum::<usize>() / 2
     }
 
     fn shift(&mut self, shard: usize, from: NodeId, to: NodeId) {
@@ -318,6 +328,13 @@ mod tests {
     fn a_node_that_leaves_gives_all_to_the_one_of_its_zone() {
         let sites = [site(1, 1), site(2, 2), leaving(3, 3), site(4, 3)];
         assert_eq!(plan(&vec![vec![1, 2, 3]; 2], &sites), Ok(vec![of(0, 3, 4), of(1, 3, 4)]));
+    }
+
+    #[test]
+    fn five_replicas_in_three_zones_are_spread_so_that_no_zone_has_a_majority() {
+        let sites = [site(1, 1), site(2, 1), site(3, 1), site(4, 2), site(5, 3), site(6, 3)];
+        assert_eq!(across_zones(&[vec![1, 2, 3, 4, 5]], &sites), [of(0, 3, 6)]);
+        assert_eq!(across_zones(&[vec![1, 2, 4, 5, 6]], &sites), []);
     }
 
     #[test]

@@ -169,3 +169,11 @@ spec:
 {{- end -}}
 {{- toJson $voters -}}
 {{- end -}}
+
+{{/* The variable with a pod's failure zone. Takes the name of the pod label, which may be empty. */}}
+{{- define "dnc.zoneEnv" -}}
+{{- with . -}}
+- name: DNC_ZONE
+  valueFrom: {fieldRef: {fieldPath: {{ printf "metadata.labels['%s']" . | quote }}}}
+{{- end }}
+{{- end -}}

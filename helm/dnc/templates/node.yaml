@@ -5,10 +5,7 @@
   value: {{ .host }}:7420
 - name: DNC_ADVERTISE_RAFT
   value: {{ .host }}:7421
-{{- with .zoneLabel }}
-- name: DNC_ZONE
-  valueFrom: {fieldRef: {fieldPath: {{ printf "metadata.labels['%s']" . | quote }}}}
-{{- end }}
+{{ include "dnc.zoneEnv" .zoneLabel }}
 {{- end -}}
 {{- $env := include "dnc.nodeEnv" (dict "host" $host "zoneLabel" .Values.nodes.zoneLabel) -}}
 {{- $of := list . "node" .Values.nodes $ports $env -}}

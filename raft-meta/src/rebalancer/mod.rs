@@ -14,7 +14,7 @@ use dnc_core::catalog::moves::MAX_MOVES;
 use dnc_core::catalog::{Catalog, Change, Duty, Move, Plan, Purpose};
 use dnc_core::ids::{NodeId, RequestId, ShardId};
 use dnc_core::moving::turn::turn;
-use dnc_core::moving::{MOVES_AT_ONCE, lead, plan, repair, step};
+use dnc_core::moving::{MOVES_AT_ONCE, automatic, lead, plan, repair, step};
 use dnc_meta_client::nodes::{self, Dial};
 use dnc_proto::internal as wire;
 use dnc_proto::internal::change_group_request::Change as GroupChange;
@@ -40,7 +40,8 @@ const CALM: Duration = Duration::from_secs(10);
 impl Options {
     /// What is done for nodes, as a voter was told.
     pub(crate) fn care(&self) -> RepairPolicy {
-        RepairPolicy { replace_after: Duration::from_secs(self.replace_after_s), repairs_at_once: self.repairs_at_once }
+        let Self { replace_after_s, repairs_at_once, auto_rebalance, .. } = *self;
+        RepairPolicy { replace_after: Duration::from_secs(replace_after_s), repairs_at_once, auto_rebalance }
     }
 }
 
@@ -51,6 +52,8 @@ pub struct RepairPolicy {
     pub replace_after: Duration,
     /// Damaged nodes that may be repaired at a time.
     pub repairs_at_once: usize,
+    /// Whether replicas are moved onto new nodes without an operator.
+    pub auto_rebalance: bool,
 }
 
 /// What the leader remembers between two looks. A new leader begins anew.
@@ -60,6 +63,8 @@ struct Watch {
     answered: BTreeMap<NodeId, Instant>,
     /// Since when all nodes have answered.
     calm_since: Option<Instant>,
+    /// Since when each node has been responding with a writable disk.
+    up_since: BTreeMap<NodeId, Instant>,
     /// What the repair of each damaged node waits for, so that it is logged once.
     waits: BTreeMap<NodeId, repair::Waiting>,
     /// Nodes that have fallen silent, and who led each shard last, so that each change is logged once.
@@ -85,8 +90,10 @@ pub async fn run<V: Voter>(voter: &V, dial: &Dial, care: RepairPolicy) {
         if let Some(change) = watch.repair(voter, &catalog, &seen, care.repairs_at_once) {
             voter.propose(&change).await;
         } else if catalog.moves.plan.is_none()
-            && let Some(change) =
-                watch.refill(voter, &catalog, &seen).or_else(|| watch.replacement(voter, &catalog, care.replace_after))
+            && let Some(change) = watch
+                .refill(voter, &catalog, &seen)
+                .or_else(|| watch.replacement(voter, &catalog, care.replace_after))
+                .or_else(|| watch.improvement(voter, &catalog, care.auto_rebalance))
         {
             voter.propose(&change).await;
         }
@@ -112,6 +119,7 @@ impl Watch {
             connections: Connections::new(dial),
             answered: BTreeMap::new(),
             calm_since: None,
+            up_since: BTreeMap::new(),
             waits: BTreeMap::new(),
             attendance: SilenceLog::default(),
             leaders: BTreeMap::new(),
@@ -130,6 +138,8 @@ impl Watch {
         }
         let all = catalog.nodes.keys().all(|node| seen.replicas.contains_key(node));
         self.calm_since = all.then(|| self.calm_since.unwrap_or(now));
+        let up = seen.replicas.keys().filter(|node| !seen.ailing.contains(node));
+        self.up_since = up.map(|node| (*node, self.up_since.get(node).copied().unwrap_or(now))).collect();
         self.tell(catalog, &seen);
         seen
     }
@@ -296,6 +306,18 @@ impl Watch {
         let why = "replicas of shards that were recovered".to_owned();
         let purpose = Purpose { why, throttle: 0, made_ms: voter.now_ms() };
         (!moves.is_empty()).then(|| Change::AdoptPlan { id: voter.new_id(), purpose, moves })
+    }
+
+    /// A plan that spreads replicas across zones, or that rebalances them.
+    fn improvement<V: Voter>(&self, voter: &V, catalog: &Catalog, rebalances: bool) -> Option<Change> {
+        let steady = self.up_since.iter().filter(|(_, since)| since.elapsed() >= CALM).map(|(node, _)| *node).collect();
+        let made_ms = voter.now_ms();
+        let (why, moves) = automatic::next(catalog, &steady, rebalances, made_ms)?;
+        Some(Change::AdoptPlan {
+            id: voter.new_id(),
+            purpose: Purpose { why: why.into(), throttle: 0, made_ms },
+            moves,
+        })
     }
 
     /// Nodes that have not answered for some seconds.

@@ -26,9 +26,15 @@ impl Service {
         let (group, _) = self.group()?;
         let heard = self.inner.others.hello().await;
         let told = heard.iter().filter_map(|(voter, heard)| Some((*voter, heard.as_ref().ok()?)));
-        let mut facts: BTreeMap<u64, _> =
-            told.map(|(voter, told)| (voter, (told.runs.clone(), told.now_ms, told.certificate_ends_ms))).collect();
-        let ours = (Some(release_message(&Release::ours())), super::now_ms(), self.inner.tls.ends_ms());
+        let mut facts: BTreeMap<u64, _> = told
+            .map(|(voter, told)| (voter, (told.runs.clone(), told.now_ms, told.certificate_ends_ms, told.zone.clone())))
+            .collect();
+        let ours = (
+            Some(release_message(&Release::ours())),
+            super::now_ms(),
+            self.inner.tls.ends_ms(),
+            self.inner.zone.clone(),
+        );
         facts.insert(self.inner.me.voter, ours);
         let follow = heard.values().flatten().flat_map(|heard| heard.routers.clone()).chain(self.inner.routers.told());
         let routers = routers::merge(follow);
@@ -49,7 +55,7 @@ impl Service {
                 Standing::New(_) => (VoterState::New, String::new()),
                 Standing::Outside(why) => (VoterState::Outside, why),
             };
-            let (runs, now_ms, certificate_ends_ms) = facts.get(&voter).cloned().unwrap_or_default();
+            let (runs, now_ms, certificate_ends_ms, zone) = facts.get(&voter).cloned().unwrap_or_default();
             Ok(VoterSeen {
                 voter,
                 address: self.address_of(voter),
@@ -60,6 +66,7 @@ impl Service {
                 now_ms,
                 certificate_ends_ms,
                 round_trip_us: 0,
+                zone,
             })
         };
         let all: BTreeSet<u64> = self.configured().chain(places(members.voters())).collect();

@@ -1,5 +1,6 @@
-//! What is counted of backups.
+//! The metrics of backups and zones.
 
+use dnc_proto::v1::ZoneTolerance;
 use metrics::{counter, gauge};
 
 /// A backup was made, verified or restored, or was to be.
@@ -11,4 +12,10 @@ pub fn backup(op: &'static str, done: bool) {
 /// The next backup by schedule is due at this time, milliseconds since 1970; if that has passed, there is none since.
 pub fn backup_due(ms: u64) {
     gauge!("dnc_backup_due_timestamp_seconds").set(ms as f64 / 1_000.0);
+}
+
+/// The cluster's zones; `None` if it has only one.
+pub fn zones(tolerance: Option<&ZoneTolerance>) {
+    gauge!("dnc_zones").set(tolerance.map_or(1, |it| it.zones));
+    gauge!("dnc_zones_critical").set(tolerance.map_or(1, |it| it.critical_zones.len()) as f64);
 }

@@ -11,7 +11,7 @@ use dnc_proto::v1::{
     ApplyPlanRequest, BulkCheckRequest, BulkGrantExemptionsRequest, BulkItem, DrainNodeRequest, GrantExemptionRequest,
     PlanProgress, ReplaceNodeRequest, Verdict,
 };
-use dnc_tests::cluster::{Cluster, ClusterName, Contact, READY_LIMIT, Victim};
+use dnc_tests::cluster::{Cluster, ClusterName, Contact, LoopbackWith, READY_LIMIT, Size, Victim};
 use dnc_tests::numbers::{Numbers, covered, list_file, number, today};
 use dnc_tests::process::Role;
 use dnc_tests::wait::until;
@@ -164,6 +164,45 @@ async fn no_check_fails_while_every_process_is_restarted_in_turn() -> Result<()>
     busy.judge(REPLICAS).await
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_zone_that_was_lost_gets_its_replicas_back_so_that_another_one_can_be_lost() -> Result<()> {
+    let mut cluster =
+        Cluster::start_in(Size::default(), &mut LoopbackWith(Role::Meta, "DNC_REPLACE_AFTER_S", "10")).await?;
+    let spare = cluster.add_node().await?;
+    cluster.nodes[spare].set_flag("--zone", "zone-0")?;
+    cluster.nodes[spare].restart(READY_LIMIT).await?;
+    for voter in &mut cluster.meta {
+        voter.set_variable("DNC_ZONE", &format!("zone-{}", voter.index));
+        voter.restart(READY_LIMIT).await?;
+    }
+    let mut busy = Busy::load(cluster).await?;
+    busy.survives_any_zone().await?;
+
+    busy.cluster.nodes[2].kill9()?;
+    busy.cluster.meta[2].kill9()?;
+    until(PLAN_LIMIT, "the zone's replicas to be rebuilt in another", || async {
+        let status = busy.client.cluster_status().await?;
+        let is_crowded = status.problems.iter().any(|it| it.what.contains("zone \"zone-0\" has too many replicas"));
+        Ok((is_crowded && status.plan.is_none() && status.shards_under_replicated == 0).then_some(()))
+    })
+    .await?;
+    busy.cluster.nodes[2].run()?;
+    busy.cluster.meta[2].run()?;
+    busy.survives_any_zone().await?;
+
+    busy.cluster.meta[0].kill9()?;
+    [0, spare].into_iter().try_for_each(|node| busy.cluster.nodes[node].kill9())?;
+    until(READY_LIMIT, "every shard to have a leader without that zone", || async {
+        let status = busy.client.cluster_status().await?;
+        Ok((status.shards_led == status.shards && status.shards_without_majority == 0).then_some(()))
+    })
+    .await?;
+    busy.cluster.meta[0].run()?;
+    [0, spare].into_iter().try_for_each(|node| busy.cluster.nodes[node].run())?;
+    busy.survives_any_zone().await?;
+    busy.judge(REPLICAS).await
+}
+
 // === impl Exempted ===
 
 impl Exempted {
@@ -214,9 +253,12 @@ impl Exempted {
 
 impl Busy {
     async fn start() -> Result<Busy> {
+        Busy::load(Cluster::start().await?).await
+    }
+
+    async fn load(cluster: Cluster) -> Result<Busy> {
         let load = Load::default();
         let numbers = Numbers::for_clients(load.clients as usize);
-        let cluster = Cluster::start().await?;
         let name = cluster.name().await?;
         let mut files = numbers.list_files();
         let exempted: Vec<PhoneNumber> = covered().map(|area_code| number(area_code, EXEMPTED)).collect();
@@ -229,6 +271,15 @@ impl Busy {
         let exempted = Exempted::start(client.clone(), &exempted).await?;
         let workload = Workload::start(Routers::for_clients(&contacts, load.clients)?, numbers, load);
         Ok(Busy { cluster, name, contacts, client, workload, exempted })
+    }
+
+    async fn survives_any_zone(&self) -> Result<()> {
+        until(PLAN_LIMIT, "the cluster to tolerate the loss of any zone", || async {
+            let status = self.client.cluster_status().await?;
+            let survives = status.zone_tolerance.is_some_and(|it| it.includes_voters && it.critical_zones.is_empty());
+            Ok((survives && status.healthy && status.plan.is_none()).then_some(()))
+        })
+        .await
     }
 
     async fn progress(&self, plan: &PlanProgress) -> Result<PlanProgress> {

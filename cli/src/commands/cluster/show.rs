@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use anyhow::{Context, Result, bail};
 use dnc_proto::v1::explain_request::What;
 use dnc_proto::v1::{
-    ClusterMember, ClusterNode, ClusterReplica, ClusterShard, ClusterStatus, PlanPreview, PlanProgress,
+    ClusterMember, ClusterNode, ClusterReplica, ClusterShard, ClusterStatus, PlanPreview, PlanProgress, ZoneTolerance,
 };
 use dnc_proto::v1::{ClusterProblem, NodeEffect, PreviewPlanRequest, ReplicaMove};
 use jiff::Timestamp;
@@ -150,10 +150,22 @@ pub fn counts(status: &ClusterStatus) -> [String; 2] {
     [shards, plan.as_ref().map_or_else(|| "no moves".into(), |plan| format!("moves: {}", act::in_words(plan)))]
 }
 
+fn zones(ZoneTolerance { zones, critical_zones, includes_voters }: &ZoneTolerance) -> String {
+    let names: Vec<String> = critical_zones.iter().map(|zone| format!("{zone:?}")).collect();
+    match (names.is_empty(), includes_voters) {
+        (true, true) => format!("{zones} zones: can survive the loss of any one"),
+        (true, false) => {
+            format!("{zones} zones: the shards can survive the loss of any one; the meta voters' zones are unknown")
+        }
+        (false, _) => format!("{zones} zones: cannot survive the loss of {}", names.join(" or ")),
+    }
+}
+
 fn screen(status: &ClusterStatus) -> Result<()> {
     output::line(headline(status))?;
     status.problems.iter().flat_map(problem).try_for_each(output::line)?;
-    output::line(format_args!("\n{}\n", counts(status).join("\n")))?;
+    let lines: Vec<String> = counts(status).into_iter().chain(status.zone_tolerance.as_ref().map(zones)).collect();
+    output::line(format_args!("\n{}\n", lines.join("\n")))?;
     node_table(&status.nodes)?;
     output::line("")?;
     upgrade::member_table(&status.members)?;

@@ -116,6 +116,15 @@ groups:
           summary: shards are under-replicated
           description: "{{ $value | humanize }} replicas are down. One more failure can cost a shard its quorum."
           runbook_url: docs/runbooks/DncUnderReplicated.md
+      - alert: DncZoneCritical
+        # With fewer than 3 zones, one is always critical.
+        expr: max by (namespace) (dnc_zones_critical and dnc_zones >= 3) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: the cluster cannot survive the loss of a zone
+          description: "For {{ $value | humanize }} of the zones, an outage would cost a shard or the meta group its quorum."
+          runbook_url: docs/runbooks/DncZoneCritical.md
       - alert: DncShardsWithoutLeader
         expr: sum by (namespace) (dnc_node_replicas_without_leader) > 0
         for: 1m

@@ -102,8 +102,10 @@ fn unconfirmed(picture: &ClusterSnapshot) -> Option<Problem> {
             "the cluster was restored from backup {}, and later opt-outs may be missing: unlisted numbers are UNKNOWN",
             restored.backup
         ),
-        advice: "re-enter the opt-outs received since the backup (see docs/backup.md), then run: dnc backup confirm"
-            .into(),
+        advice:
+            "re-enter the opt-outs, revocations, list changes, rules, settings and legal holds since the backup (see \
+            docs/backup.md), then run: dnc backup confirm"
+                .into(),
     })
 }
 

@@ -20,6 +20,7 @@ mod tests;
 mod upgrade;
 mod voters;
 mod why;
+mod zones;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,13 +36,18 @@ use dnc_core::number::PhoneNumber;
 use dnc_meta_client::CatalogSnapshot;
 use dnc_proto::v1;
 use dnc_proto::v1::explain_request::What;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
 
 use self::forecast::{DesiredDuties, Forecast, outlook};
 use self::snapshot::{ClusterSnapshot, Shard};
+use self::zones::Zones;
+use crate::telemetry;
 
 /// Time for the nodes to say how they stand.
 const ASK: Duration = Duration::from_secs(2);
+/// Time between updates of the zone metrics.
+const ZONE_METRICS: Duration = Duration::from_secs(30);
 
 /// What operators see and do.
 #[derive(Clone)]
@@ -146,7 +152,22 @@ impl Operators {
             voters.as_ref().ok(),
         ));
         others.extend(clocks::jump(&asked.known.catalog, now_ms()));
-        v1::ClusterStatus { members, ..overview::status(&asked.picture(), others, now_ms()) }
+        let snapshot = asked.picture();
+        let zones = Zones::of(&snapshot, voters.as_ref().ok());
+        others.extend(zones.iter().flat_map(Zones::problems));
+        let zone_tolerance = zones.as_ref().map(Zones::tolerance);
+        v1::ClusterStatus { members, zone_tolerance, ..overview::status(&snapshot, others, now_ms()) }
+    }
+
+    /// Keeps the zone metrics current until it is stopped.
+    pub async fn measure_zones(self, stop: CancellationToken) {
+        let measuring = async {
+            loop {
+                sleep(ZONE_METRICS).await;
+                telemetry::zones(self.status().await.zone_tolerance.as_ref());
+            }
+        };
+        let _: Option<()> = stop.run_until_cancelled(measuring).await;
     }
 
     /// All nodes.

@@ -21,6 +21,9 @@ function health(status) {
       'Shards with a leader': `${status.shards_led} of ${status.shards}`,
       'Missing a replica': status.shards_under_replicated,
       'Without a quorum': status.shards_without_majority,
+      ...(status.zone_tolerance && {
+        'Zones that must stay up': status.zone_tolerance.critical_zones.join(', ') || 'none',
+      }),
       'Catalog revision': count(status.revision),
     }),
   ];

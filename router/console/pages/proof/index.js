@@ -51,7 +51,9 @@ export default function proof(page) {
         it.violations || it.undetermined || it.omissions.length ? 'warn' : 'info',
         `${some(it.calls, 'call')}, ${some(it.violations, 'violation')}, ${it.undetermined} undetermined. ${it.omissions.join('; ')}`,
       ),
-      it.proof_has_other_numbers ? note('warn', 'The proofs have digits that the page withholds. Review them before sharing.') : '',
+      it.proof_has_other_numbers
+        ? note('warn', 'The proofs have digits that the page withholds. Review them before sharing.')
+        : '',
       row(
         button('Download the page', () => save(`${name}.html`, it.html)),
         button('Download its proofs', () => save(`${name}.json`, it.proof)),
