@@ -73,6 +73,7 @@ declare namespace Api {
     shards_led: number;
     shards_under_replicated: number;
     shards_without_majority: number;
+    zone_tolerance?: ZoneTolerance | null;
   }
   interface AuditStatus {
     archived_at: string | null;
@@ -91,6 +92,7 @@ declare namespace Api {
     missing_witnesses: Array<string>;
     omissions: Array<string>;
     proof: string;
+    proof_has_other_numbers: boolean;
     undetermined: number;
     violations: number;
   }
@@ -330,6 +332,11 @@ declare namespace Api {
     advice: string;
     severity: string;
     what: string;
+  }
+  interface ZoneTolerance {
+    critical_zones: Array<string>;
+    includes_voters: boolean;
+    zones: number;
   }
   interface AuditPolicy {
     hold: string | null;
