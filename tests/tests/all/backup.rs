@@ -348,7 +348,10 @@ async fn a_backup_made_under_writes_restores_into_a_cluster_of_another_size() ->
         Ok(cluster.catalog().await?.tenants.values().map(|tenant| tenant.rollout.len()).sum())
     };
     let stage = v1::SetRolloutRequest { registry: "tx".into(), stage: "shadow".into() };
-    client(&source, "default")?.set_rollout(stage).await?;
+    until(LIMIT, "the feature level of rollouts", || async {
+        Ok(client(&source, "default")?.set_rollout(stage.clone()).await.ok())
+    })
+    .await?;
     until(LIMIT, "the rollout to be in shadow", || async { Ok((shadowed(&source).await? == 1).then_some(())) }).await?;
 
     // Two writers are at it: what they have acknowledged when the backup begins must be in it.

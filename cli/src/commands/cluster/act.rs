@@ -5,7 +5,8 @@ use std::process::ExitCode;
 use anyhow::{Context, Result, bail, ensure};
 use dnc_client::Client;
 use dnc_proto::v1::{
-    ApplyPlanRequest, ClusterNode, DrainNodeRequest, NodeRetired, PlanProgress, PlanStarted, ReplaceNodeRequest,
+    ApplyPlanRequest, ClusterNode, DrainNodeRequest, NodeRetired, PlanProgress, PlanStarted, PreviewPlanRequest,
+    ReplaceNodeRequest,
 };
 
 use super::join::is_named;
@@ -33,7 +34,15 @@ pub async fn drain(named: &str, start: Start) -> Result<ExitCode> {
         bail!("there is no node {named}; see `dnc cluster nodes`");
     };
     let node = node.node;
+    // The drain itself reports why a plan is not possible.
+    let preview = client.preview_plan(PreviewPlanRequest { leaving: vec![node], ..Default::default() }).await.ok();
     let started = begin_drain(&client, node, &start).await?;
+    if let Some(plan) = preview.filter(|plan| plan.fewest_zones_after < plan.fewest_zones_before) {
+        output::warning(format_args!(
+            "this lowers the minimum zones per shard from {} to {}, so the cluster may not survive the loss of a zone",
+            plan.fewest_zones_before, plan.fewest_zones_after
+        ));
+    }
     finish(&client, started, &start).await
 }
 

@@ -16,8 +16,10 @@ pub struct Zones<'a> {
     /// The zones of the nodes that are in service.
     names: BTreeSet<&'a str>,
     shards: Vec<(ShardId, Members<'a>)>,
-    /// Absent unless every running voter has a zone.
+    /// Absent if no voter responds.
     voters: Option<Members<'a>>,
+    /// The nodes in service that have no zone.
+    unzoned: Vec<NodeId>,
 }
 
 /// The members of a Raft group: the zone of each, if it is known, and whether it is up.
@@ -43,7 +45,8 @@ impl<'a> Zones<'a> {
     pub fn of(cluster: &ClusterSnapshot<'a>, voters: Option<&'a VotersResponse>) -> Option<Self> {
         let catalog = cluster.catalog;
         let in_service = catalog.nodes.values().filter(|it| it.is_reachable() && catalog.duty(it.id) == Duty::Serving);
-        let names: BTreeSet<&str> = in_service.map(|node| node.zone.as_str()).collect();
+        let names: BTreeSet<&str> = in_service.clone().map(|node| node.zone.as_str()).collect();
+        let unzoned = in_service.filter(|node| node.zone.is_empty()).map(|node| node.id).collect();
         let zone = |node: &NodeId| catalog.nodes.get(node).map(|node| node.zone.as_str());
         let shards = cluster.shards.iter().map(|shard| {
             (shard.id, Members(shard.replicas.iter().map(|(node, state)| (zone(node), state.votes())).collect()))
@@ -52,8 +55,12 @@ impl<'a> Zones<'a> {
             let members = voters.members().map(|it| (it.zone.as_str(), it.state() == VoterState::Votes));
             Members(members.map(|(zone, is_up)| (Some(zone).filter(|zone| !zone.is_empty()), is_up)).collect())
         });
-        let voters = voters.filter(|voters| voters.0.iter().all(|(zone, is_up)| zone.is_some() || !is_up));
-        (names.len() > 1 && !cluster.shards.is_empty()).then(|| Self { names, shards: shards.collect(), voters })
+        (names.len() > 1 && !cluster.shards.is_empty()).then(|| Self {
+            names,
+            shards: shards.collect(),
+            voters,
+            unzoned,
+        })
     }
 
     /// The zones that the cluster cannot lose now.
@@ -63,7 +70,10 @@ impl<'a> Zones<'a> {
         v1::ZoneTolerance {
             zones: count(self.names.len()),
             critical_zones: critical.into_iter().map(String::from).collect(),
-            includes_voters: self.voters.is_some(),
+            includes_voters: self
+                .voters
+                .as_ref()
+                .is_some_and(|it| it.0.iter().all(|(zone, is_up)| zone.is_some() || !is_up)),
         }
     }
 
@@ -82,7 +92,8 @@ impl<'a> Zones<'a> {
                     named(&shards)
                 ),
                 advice:
-                    "bring back the nodes of the other zones, or add nodes there; the replicas then move automatically"
+                    "bring back the nodes of the other zones, or add nodes there; if no plan starts, as after a canceled \
+                    one, run: dnc cluster apply"
                         .into(),
             }
         });
@@ -93,7 +104,12 @@ impl<'a> Zones<'a> {
             ),
             advice: "move a voter to another zone (see docs/operations/more-or-fewer-voters.md)".into(),
         });
-        of_shards.chain(of_voters).collect()
+        let unzoned = self.unzoned.iter().map(|node| Problem {
+            severity: Severity::Notice,
+            what: format!("node {node} has no zone and counts as being in a separate one, so the loss of a zone may do more harm than shown"),
+            advice: "restart it with --zone".into(),
+        });
+        of_shards.chain(of_voters).chain(unzoned).collect()
     }
 }
 
@@ -128,7 +144,9 @@ mod tests {
             (["a", "b", "c", "a"], ["a", "b", "c"], (vec![], true, 0)),
             (["a", "b", "a", "c"], ["a", "b", "c"], (vec!["a".into()], true, 1)),
             (["a", "b", "c", "a"], ["b", "b", "c"], (vec!["b".into()], true, 1)),
-            (["a", "b", "c", "a"], ["b", "b", ""], (vec![], false, 0)),
+            (["a", "b", "c", "a"], ["b", "b", ""], (vec!["b".into()], false, 1)),
+            (["a", "b", "c", "a"], ["", "", ""], (vec![], false, 0)),
+            (["a", "b", "c", ""], ["a", "b", "c"], (vec![], true, 1)),
         ] {
             let catalog = in_zones(nodes);
             assert_eq!(assessed(&catalog, &Stand::of(&catalog), voters), Some(expected), "{nodes:?} {voters:?}");

@@ -63,7 +63,7 @@ pub fn html(dossier: &Dossier, proof: &str) -> String {
     body.extend(tables.iter().filter(|it| !it.rows.is_empty()).map(table));
     body += &format!("<h2>Terms and limits</h2>\n{TERMS}<ul>\n{LIMITS}{NOT_SHOWN}</ul>\n");
     body += &format!(
-        "<h2>Verification</h2>\n<p>The accompanying proof file has the {} numbered records on this page, and proves that each \
+        "<h2>Verification</h2>\n<p>The accompanying proof file has the numbered records on this page ({} in all), and proves that each \
          is in the company's tamper-evident audit log. It does not prove that the log has no others. Verify it without access \
          to the system:</p>\n<pre>dnc audit verify PROOF-FILE --public-key KEY-FILE</pre>\n\
          <p>The proof file's SHA-256:</p>\n<pre>{}</pre>\n<p>The signed checkpoint of the log:</p>\n<pre>{}</pre>\n",

@@ -62,10 +62,7 @@ pub fn tables(audit: &v1::AuditReport) -> Vec<Table> {
         ],
         vec![row("Reported calls after an opt-out", opt_outs.calls_after)],
         vec![row("Reported calls between a request and its entry", opt_outs.calls_after_request)],
-        vec![row(
-            "Longest that checks still returned CLEAR after an opt-out, in milliseconds",
-            opt_outs.honoured_within_ms,
-        )],
+        vec![row("Longest delay until an opt-out took effect in checks, in milliseconds", opt_outs.honoured_within_ms)],
     ];
     let safeguard = |one: &v1::Safeguard| {
         let status = match one.state.as_str() {

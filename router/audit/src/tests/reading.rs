@@ -110,7 +110,7 @@ async fn both_exports_hold_every_record() {
 
 #[tokio::test]
 async fn a_report_counts_records_and_names_the_calls_without_a_fitting_check() {
-    let desk = Desk::open().await;
+    let desk = violations::with_history().await;
     let (called, third, fourth) = (words::midnight(today()) - DAY_MS, "+12015550102", "+12015550103");
     let unknown = Judgement { verdict: Verdict::Unknown(Cause::Stale), ..clear("federal") };
     for (at_ms, number, judgement) in [
@@ -137,7 +137,7 @@ async fn a_report_counts_records_and_names_the_calls_without_a_fitting_check() {
     let named: Vec<_> = report.first_violations.iter().map(|one| (&*one.phone_number, &*one.kind)).collect();
     assert_eq!(named, [(BOB, "listed"), (third, "unknown"), (fourth, "unchecked")]);
     let states: Vec<_> = report.safe_harbor.iter().map(|one| one.state.as_str()).collect();
-    assert_eq!(states, ["no_evidence", "not_met", "met", "met"]);
+    assert_eq!(states, ["met", "not_met", "met", "met"]);
     desk.prove(&report.first_violations[0].check_record).await.expect("proven");
 
     let early = v1::ReportCallsRequest {

@@ -18,7 +18,7 @@ fn called_ms() -> u64 {
 }
 
 /// A cluster that has had its federal list since before the calls.
-async fn with_history() -> Desk {
+pub async fn with_history() -> Desk {
     let desk = Desk::open().await;
     let (fake, start_ms) = (&desk.fake, called_ms() - DAY_MS);
     let registry = fake.known().catalog.registry_named("federal").expect("created").id;
