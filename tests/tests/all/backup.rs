@@ -343,7 +343,6 @@ async fn a_backup_made_under_writes_restores_into_a_cluster_of_another_size() ->
     let numbers = Numbers::for_clients(3);
     let mut truth = fill(&source, &numbers).await?;
     judge(&source, &truth, &numbers).await?;
-    let before = told(&source, &numbers).await?;
     let shadowed = async |cluster: &Cluster| -> Result<usize> {
         Ok(cluster.catalog().await?.tenants.values().map(|tenant| tenant.rollout.len()).sum())
     };
@@ -353,6 +352,7 @@ async fn a_backup_made_under_writes_restores_into_a_cluster_of_another_size() ->
     })
     .await?;
     until(LIMIT, "the rollout to be in shadow", || async { Ok((shadowed(&source).await? == 1).then_some(())) }).await?;
+    let before = told(&source, &numbers).await?;
 
     // Two writers are at it: what they have acknowledged when the backup begins must be in it.
     let stop = Arc::new(AtomicBool::new(false));
