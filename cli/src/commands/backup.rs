@@ -56,7 +56,7 @@ enum Act {
         /// Backup name, as shown by `dnc backup list`.
         name: String,
         /// Confirm that nothing has changed since the backup, so that numbers can be CLEAR as soon as the restore is
-        /// complete. Without it, all rollouts are restored as enforced.
+        /// complete.
         #[arg(long)]
         confirm: bool,
         #[command(flatten)]
@@ -144,10 +144,11 @@ fn print(done: &BackupResult, what: &str, how: Output) -> Result<()> {
     }
     if done.unconfirmed {
         output::line(format_args!(
-            "all rollouts are enforced, and unlisted numbers are UNKNOWN. Re-enter what changed after {began_at}:\n  \
+            "unlisted numbers are UNKNOWN. Re-enter what changed after {began_at}:\n  \
              - opt-outs, removals, and granted or revoked exemptions\n  \
              - list loads, and numbers added to a list, such as litigators\n  \
              - rules, registries, tenants and their settings, and webhooks\n  \
+             - rollout stages: a registry that was enforced since is back at its earlier stage\n  \
              - legal holds and erasures\n\
              then run: dnc backup confirm"
         ))?;

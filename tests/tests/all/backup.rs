@@ -343,15 +343,6 @@ async fn a_backup_made_under_writes_restores_into_a_cluster_of_another_size() ->
     let numbers = Numbers::for_clients(3);
     let mut truth = fill(&source, &numbers).await?;
     judge(&source, &truth, &numbers).await?;
-    let shadowed = async |cluster: &Cluster| -> Result<usize> {
-        Ok(cluster.catalog().await?.tenants.values().map(|tenant| tenant.rollout.len()).sum())
-    };
-    let stage = v1::SetRolloutRequest { registry: "tx".into(), stage: "shadow".into() };
-    until(LIMIT, "the feature level of rollouts", || async {
-        Ok(client(&source, "default")?.set_rollout(stage.clone()).await.ok())
-    })
-    .await?;
-    until(LIMIT, "the rollout to be in shadow", || async { Ok((shadowed(&source).await? == 1).then_some(())) }).await?;
     let before = told(&source, &numbers).await?;
 
     // Two writers are at it: what they have acknowledged when the backup begins must be in it.
@@ -410,7 +401,6 @@ async fn a_backup_made_under_writes_restores_into_a_cluster_of_another_size() ->
     let done = succeed(dnc(&target, &["restore", &at, &name])).await?;
     ensure!(done["restored_at_revision"].as_u64().is_some_and(|revision| revision > 0), "{done}");
     ensure!(done["unconfirmed"] == true, "{done}");
-    ensure!(shadowed(&target).await? == 0, "the rollout may have been enforced since the backup");
 
     // What came after the backup may be missing: nothing is clear until somebody says that it is there again.
     let router = target.router(0).await?;

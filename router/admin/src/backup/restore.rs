@@ -53,10 +53,6 @@ pub async fn run(
     for level in manifest.level + 1..=LEVEL {
         kept.registries.iter_mut().for_each(|registry| _ = registry.correct_defaults(level));
     }
-    if !confirm {
-        // A registry that was in shadow may have been enforced since, and the gate must not let its numbers through.
-        kept.tenants.iter_mut().for_each(|tenant| tenant.rollout.clear());
-    }
     // Older members would drop the settings of this level. A new cluster reaches its level a moment after its founding.
     if manifest.level >= TENANT_ISOLATION {
         let reached = cluster.wait_for(ASK, |catalog| catalog.level >= TENANT_ISOLATION).await;
