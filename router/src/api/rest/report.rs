@@ -82,7 +82,12 @@ pub async fn compliance(call: Call, Params(params): Params<ComplianceParams>) ->
     path = "/api/v1/dnc/reports/violations/export",
     operation_id = "export_violations",
     tag = "report",
-    params(v1::ExportViolationsRequest, TenantHeader),
+    params(
+        ("start_date" = String, Query, format = Date, description = "The first day of the period (UTC)."),
+        ("end_date" = String, Query, format = Date, description = "The last day of the period. A period can have at most 400 days."),
+        ("undetermined" = Option<bool>, Query, nullable = false, description = "Exports the calls that cannot be determined, instead of the violations."),
+        TenantHeader
+    ),
     responses(
         (status = 200, description = "The violations, oldest first.", content((String = "text/csv"))),
         (status = 409, description = "This router has no audit archive, or the archive is corrupt."),
