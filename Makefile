@@ -26,7 +26,7 @@ SEED ?= 1
 MINUTES ?= 1
 SEEDS ?= 3
 
-.PHONY: help setup areas build dist tools pgo demo test test-upgrade test-upgrade-offline api-test client-test test-console test-helm test-dashboards test-chart deb test-deb test-deb-image image compose-up test-image test-kubernetes lint reference deny bench bench-compare bench-scrub flame bench-growth bench-opt-outs bench-exemptions bench-audit bench-events bench-scaling bench-national instructions sim chaos chaos-smoke chaos-mutants fuzz nightly ci
+.PHONY: help setup areas build dist tools pgo demo test test-upgrade test-upgrade-offline api-test client-test test-console test-helm test-dashboards test-chart deb test-deb test-deb-image image compose-up test-image test-kubernetes lint reference deny bench bench-compare bench-scrub bench-backup flame bench-growth bench-opt-outs bench-exemptions bench-audit bench-events bench-scaling bench-national instructions sim chaos chaos-smoke chaos-mutants fuzz nightly ci
 
 help:        ## list the targets
 	@grep -E '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/:.*## +/\t/' | expand -t 22
@@ -139,6 +139,10 @@ bench-compare: tools ## compare a cluster with Redis, Valkey, PostgreSQL and ngi
 
 bench-scrub: build ## compare a scrub of 1 million rows with DuckDB, into docs/performance.md
 	"$$(tools/python.sh tools/duckdb.txt)" tools/bench_scrub.py $(DNC) docs/performance.md
+
+bench-backup: build ## measure the cost of the change log, and a restore of the national list and 1 million opt-outs
+	@tools/setup.sh --bench
+	DNC=$(DNC) tools/bench-backup.sh
 
 flame: WORKS = packed_bulk stream unary
 flame: tools ## write flame graphs of a cluster under load to docs/; needs root. Option: WORKS=stream

@@ -47,6 +47,7 @@ impl Meanwhile {
         let moves = matches!(act, Act::Join | Act::Load | Act::Burst | Act::Crowd);
         match self {
             Meanwhile::Nothing => false,
+            _ if matches!(act, Act::JoinZone(_) | Act::Restore) => true,
             Meanwhile::Load => *act == Act::Load,
             Meanwhile::Drain => moves,
             // Of two replicas that are left neither can be spared: not its data, and nobody could lead in its place.

@@ -104,12 +104,23 @@ fn prey(bug: Bug) -> (&'static str, &'static [&'static str]) {
             ("journals are trimmed before their records are archived", &["power-cut-while-archiving"])
         }
         Bug::ArchiveTwice => ("what a journal still holds is archived again", &["archivers-stall"]),
+        Bug::PredecessorIgnored => ("an empty cluster beside another one's archive serves", &["lose-everything"]),
+        Bug::ChangeLogSkips => ("the change log skips the last change of each page", &["lose-everything"]),
+        Bug::ZonesNotRespread => ("replicas do not return to a zone that was lost", &["lose-zones"]),
     }
 }
 
-/// Whether a bug is in the audit log. The others are looked for without one, which is quicker.
+/// Whether a bug is in the audit log, or its scenario needs the archive. The others are looked for without one, which is quicker.
 fn needs_audit(bug: Bug) -> bool {
-    matches!(bug, Bug::AnswerBeforeRecord | Bug::GapNotNamed | Bug::TrimBeforeArchive | Bug::ArchiveTwice)
+    matches!(
+        bug,
+        Bug::AnswerBeforeRecord
+            | Bug::GapNotNamed
+            | Bug::TrimBeforeArchive
+            | Bug::ArchiveTwice
+            | Bug::PredecessorIgnored
+            | Bug::ChangeLogSkips
+    )
 }
 
 /// Hunts; writes `mutants.json` and `mutants.md`.

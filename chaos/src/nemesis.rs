@@ -4,12 +4,15 @@ use std::fs;
 use std::time::Duration;
 
 use anyhow::{Context, Error, Result, bail, ensure};
-use dnc_tests::cluster::{ARCHIVE, Audited, Cluster, ClusterName, READY_LIMIT, Size, Victim};
+use dnc_tests::cluster::{ARCHIVE, Audited, BackedUp, Cluster, ClusterName, READY_LIMIT, Size, Victim};
+use dnc_tests::history::Moment;
 use dnc_tests::http;
 use dnc_tests::process::{Process, Role};
 use dnc_tests::wait::until;
+use dnc_tests::workload::Workload;
 use tokio::time::timeout;
 
+use crate::disaster::{self, ZonedVoters};
 use crate::disk::{Disks, Told, damage};
 use crate::moves::Moves;
 use crate::plan::{Act, Group, Targets};
@@ -53,6 +56,8 @@ pub struct Nemesis {
     workloads: Workloads,
     moves: Option<Moves>,
     name: ClusterName,
+    /// When data was last deleted.
+    wiped: Moment,
 }
 
 /// Why a round did not come to its end.
@@ -73,15 +78,26 @@ impl Nemesis {
         ensure!(audited || !scenario.needs_audit, "it needs an audit log");
         let disks = Disks::new(scenario.small_disk, scenario.router_settings, bug)?;
         let mut world = World::new(Box::new(disks.clone()), secured)?;
+        let mut places = ZonedVoters(&mut world, scenario.meta_settings);
         let mut cluster = match audited {
-            true => Cluster::start_in(size, &mut Audited(&mut world, 1)).await?,
-            false => Cluster::start_in(size, &mut world).await?,
+            true if scenario.loses_cluster => Cluster::start_in(size, &mut BackedUp(Audited(places, 1))).await?,
+            true => Cluster::start_in(size, &mut Audited(places, 1)).await?,
+            false => Cluster::start_in(size, &mut places).await?,
         };
-        if secured {
+        // The first key outlasts the catalog, so that the empty cluster is asked too.
+        if secured && !scenario.loses_cluster {
             cluster.use_catalog_key().await?;
         }
         let name = cluster.name().await?;
-        Ok(Nemesis { cluster, world, disks, workloads: Workloads::default(), moves: None, name })
+        Ok(Nemesis {
+            cluster,
+            world,
+            disks,
+            workloads: Workloads::default(),
+            moves: None,
+            name,
+            wiped: Moment::default(),
+        })
     }
 
     /// The cluster.
@@ -108,9 +124,21 @@ impl Nemesis {
     }
 
     /// Does one thing.
-    pub async fn perform(&mut self, act: &Act, targets: &Targets) -> Result<(), RoundError> {
+    pub async fn perform(&mut self, act: &Act, targets: &Targets, workload: &Workload) -> Result<(), RoundError> {
         let routers = self.cluster.contacts();
+        if matches!(act, Act::Wipe(_)) {
+            self.wiped = workload.now();
+        }
         match act {
+            Act::JoinZone(zone) => self.join_zone(*zone).await.map_err(RoundError::NotTried),
+            Act::Rebuilt => disaster::rebuilt(&self.cluster).await.map_err(RoundError::NotHealed),
+            Act::Spread => disaster::spread(&self.cluster).await.map_err(RoundError::NotHealed),
+            Act::BackedUp => self.cluster.wait_backed_up().await.map(drop).map_err(RoundError::NotHealed),
+            Act::ListJob => disaster::list_job(&mut self.cluster).await.map_err(RoundError::NotHealed),
+            Act::Restore => {
+                self.name = self.cluster.name().await.map_err(RoundError::NotHealed)?;
+                disaster::restore(&self.cluster, workload, self.wiped).await.map_err(RoundError::NotHealed)
+            }
             Act::Whole { replicas } => self.heal(*replicas).await.map_err(RoundError::NotHealed),
             Act::Roll(group) => self.roll(&targets.all(group)).await.map_err(RoundError::NotHealed),
             Act::Ended(group) => self.ended(&targets.all(group)).await.map_err(RoundError::NotHealed),
@@ -155,6 +183,13 @@ impl Nemesis {
 
     fn moves(&self) -> Result<&Moves, RoundError> {
         self.moves.as_ref().context("no replicas are to move").map_err(RoundError::NotTried)
+    }
+
+    async fn join_zone(&mut self, zone: usize) -> Result<()> {
+        let node = self.cluster.add_node_in(&mut self.world).await?;
+        self.cluster.nodes[node].set_flag("--zone", &format!("zone-{zone}"))?;
+        self.cluster.nodes[node].restart(READY_LIMIT).await?;
+        disaster::spread(&self.cluster).await
     }
 
     async fn crowd(&mut self) -> Result<()> {
@@ -221,6 +256,12 @@ impl Nemesis {
             | Act::SuppressAgain
             | Act::RepeatReleases
             | Act::Join
+            | Act::JoinZone(_)
+            | Act::Rebuilt
+            | Act::Spread
+            | Act::BackedUp
+            | Act::ListJob
+            | Act::Restore
             | Act::Depart { .. }
             | Act::Replace { .. }
             | Act::Moved(_)

@@ -160,6 +160,18 @@ pub enum Act {
     Flood(Callers),
     /// They end.
     Ebb,
+    /// One more node joins, in the zone of this node.
+    JoinZone(usize),
+    /// The replicas of a lost zone are rebuilt in another.
+    Rebuilt,
+    /// The cluster can lose any zone again.
+    Spread,
+    /// The backup location has everything so far.
+    BackedUp,
+    /// The usual lists are loaded, if the cluster accepts them.
+    ListJob,
+    /// The cluster is restored, the window that may be missing is sent again, and the restore is confirmed.
+    Restore,
     /// So it stays for a while.
     Hold(Duration),
     /// Everybody is ready, and every replica has all that any replica of its shard has; each shard has so many.
@@ -366,6 +378,12 @@ impl fmt::Display for Act {
                 write!(f, "{times} times as many {manners}patient callers of tenant {tenant} as the routers take in")
             }
             Act::Ebb => f.write_str("end the flood of callers"),
+            Act::JoinZone(zone) => write!(f, "add a node in zone {zone}"),
+            Act::Rebuilt => f.write_str("wait until the zone's replicas are rebuilt in another"),
+            Act::Spread => f.write_str("wait until any zone may be lost"),
+            Act::BackedUp => f.write_str("wait until the change log has caught up"),
+            Act::ListJob => f.write_str("run the usual list job"),
+            Act::Restore => f.write_str("restore, resend the printed window and confirm"),
             Act::Hold(time) => write!(f, "hold for {:.1} s", time.as_secs_f64()),
             Act::Whole { replicas } => write!(f, "wait until all is whole, {replicas} replicas of each shard"),
         }

@@ -100,7 +100,7 @@ async fn on(options: &RunOptions, mut nemesis: Nemesis, done: &mut Done) -> Resu
     let numbers = Numbers::for_clients(load.clients as usize);
     nemesis.cluster().import(&numbers.list_files()).await?;
     let contacts = nemesis.cluster().contacts();
-    let audit = match options.audited {
+    let audit = match options.audited && !options.scenario.loses_cluster {
         true => Some(Audit::begin(&contacts, &numbers).await.context("begin checks with call ids")?),
         false => None,
     };
@@ -177,7 +177,7 @@ async fn round(nemesis: &mut Nemesis, workload: &Workload, acts: &[Act], done: &
     done.windows.push(Window { from, until: Moment(u64::MAX) });
     for act in acts {
         let began = workload.now();
-        let result = nemesis.perform(act, &targets).await;
+        let result = nemesis.perform(act, &targets, workload).await;
         let ended = workload.now();
         let step = Step::new(round, act, &targets, began, ended);
         say(&format!("  {step}"));

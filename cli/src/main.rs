@@ -98,6 +98,7 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Erase(asked) => commands::erase::run(asked).await,
         Command::Sync(asked) => commands::sync::run(asked).await,
         Command::Cluster(asked) => commands::cluster::run(asked).await,
+        Command::Doctor(asked) => commands::doctor::run(asked).await,
         Command::Top(asked) => commands::cluster::top::run(asked).await,
         Command::Backup(asked) => commands::backup::run(asked).await,
         Command::Cert(asked) => cert::run(asked),

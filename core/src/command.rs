@@ -200,7 +200,7 @@ pub enum ShardCommand {
         request: RequestId,
     },
     /// Takes entries of a backup, at most [`MAX_BATCH`], each with the id, the times and the removal that it had. One
-    /// that is there already stays as it is, but for a removal that it lacks.
+    /// that is there already stays as it is, but for a removal or a later verification that it lacks.
     Restore {
         /// The entries.
         records: Vec<Record>,

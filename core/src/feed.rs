@@ -5,6 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::changes::ChangeGroup;
 use crate::ids::{RegistryId, RequestId, ShardId, TenantId};
 use crate::number::PhoneNumber;
 use crate::suppression::{Origin, Scope};
@@ -23,6 +24,8 @@ pub enum Topic {
     OptOuts,
     /// What the gate has stopped, or would have.
     Violations,
+    /// All changes of opt-outs and exemptions, for continuous backups. Kept from feature level 5.
+    Changes,
 }
 
 /// What one command adds to a feed.
@@ -43,6 +46,8 @@ pub enum Item {
     Violation(Violation),
     /// A router had no room for so many violations of a tenant.
     Dropped(TenantId, u64),
+    /// These opt-outs or exemptions have changed in the same way.
+    Changes(ChangeGroup, Vec<(PhoneNumber, RequestId)>),
 }
 
 /// What has become of an opt-out. Nothing that was said of the person is in it, so there is nothing to erase.
@@ -115,7 +120,7 @@ impl Topic {
     /// Bytes that such a feed holds at most in each of so many shards.
     pub fn room(self, shards: u32) -> u64 {
         match self {
-            Topic::OptOuts => ((512 << 20) / u64::from(shards.max(1))).max(1 << 20),
+            Topic::OptOuts | Topic::Changes => ((512 << 20) / u64::from(shards.max(1))).max(1 << 20),
             Topic::Violations => 64 << 20,
         }
     }
@@ -126,7 +131,10 @@ impl Topic {
 impl FeedEntry {
     /// How many events it is.
     pub fn events(&self) -> u64 {
-        let of = |item: &Item| if let Item::OptOuts(_, entries) = item { entries.len() as u64 } else { 1 };
+        let of = |item: &Item| match item {
+            Item::OptOuts(_, entries) | Item::Changes(_, entries) => entries.len() as u64,
+            Item::Violation(_) | Item::Dropped(..) => 1,
+        };
         self.items.iter().map(of).sum()
     }
 
@@ -135,6 +143,14 @@ impl FeedEntry {
         match self.items.last_mut() {
             Some(Item::OptOuts(last, entries)) if *last == change => entries.push((number, id)),
             _ => self.items.push(Item::OptOuts(change, vec![(number, id)])),
+        }
+    }
+
+    /// Adds a changed opt-out or exemption.
+    pub fn add_change(&mut self, group: ChangeGroup, number: PhoneNumber, id: RequestId) {
+        match self.items.last_mut() {
+            Some(Item::Changes(last, entries)) if *last == group => entries.push((number, id)),
+            _ => self.items.push(Item::Changes(group, vec![(number, id)])),
         }
     }
 }

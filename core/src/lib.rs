@@ -13,6 +13,7 @@ pub mod bits;
 pub mod block;
 pub mod catalog;
 pub mod cell;
+pub mod changes;
 pub mod codec;
 pub mod command;
 pub mod counts;

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::block::{Block, BlockId};
 use crate::cell::{Cell, CellName};
+use crate::changes::ChangePage;
 use crate::counts::Counts;
 use crate::exemption::{Exemption, Ground};
 use crate::feed::{FeedPage, Topic};
@@ -80,6 +81,11 @@ pub enum ShardQuery {
     ExemptTenants(PhoneNumber),
     /// The past of some numbers. Needs feature level 5.
     Past(PastQuery),
+    /// The changes of opt-outs and exemptions after a position. Needs feature level 5.
+    Changes {
+        /// The position.
+        after: u64,
+    },
 }
 
 /// Which exemptions.
@@ -217,6 +223,8 @@ pub enum ShardAnswer {
     Feed(FeedPage),
     /// The past of some numbers.
     Past(PastPage),
+    /// Changes of opt-outs and exemptions.
+    Changes(ChangePage),
 }
 
 /// One suppression in an answer.

@@ -7,7 +7,7 @@ use crate::counts::Counts;
 use crate::exemption::Exemption;
 use crate::ids::{RegistryId, RequestId, TenantId};
 use crate::number::PhoneNumber;
-use crate::suppression::{Removal, Suppression};
+use crate::suppression::{FIXED_BYTES, Removal, Suppression};
 
 /// One of the tables that a shard keeps its entries in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -73,6 +73,26 @@ impl Record {
             Record::Suppression { suppression, .. } => suppression.tenant,
             Record::Exemption { exemption, .. } => exemption.tenant,
             Record::Counts { tenant, .. } => *tenant,
+        }
+    }
+
+    /// The most bytes that an opt-out or an exemption takes in logs and messages.
+    pub fn size(&self) -> usize {
+        let of = |removal: &Option<Removal>| {
+            removal.as_ref().map_or(0, |removal| FIXED_BYTES + removal.reason.len() + removal.removed_by.len())
+        };
+        match self {
+            Record::Suppression { suppression, removal, .. } => suppression.size() + of(removal),
+            Record::Exemption { exemption, removal, .. } => FIXED_BYTES + exemption.details.len() + of(removal),
+            Record::Counts { .. } => FIXED_BYTES,
+        }
+    }
+
+    /// How it ended, if it is an opt-out or an exemption.
+    pub fn removal_mut(&mut self) -> Option<&mut Option<Removal>> {
+        match self {
+            Record::Suppression { removal, .. } | Record::Exemption { removal, .. } => Some(removal),
+            Record::Counts { .. } => None,
         }
     }
 

@@ -28,7 +28,7 @@ pub struct View {
     pub tenants: Tenants,
     /// All rules.
     pub rules: Arc<RuleSet>,
-    /// Opt-outs may be missing that came after the backup which the cluster was restored from.
+    /// Opt-outs may be missing: a restore is awaited, or is not confirmed.
     pub unconfirmed: bool,
 }
 
@@ -75,7 +75,7 @@ impl View {
         let same = before.rules.are(&catalog.rules);
         let rules = if same { Arc::clone(&before.rules) } else { Arc::new(before.rules.then(&catalog.rules)) };
         let registries = catalog.registries.values().map(ViewRegistry::of).collect();
-        let unconfirmed = catalog.restored.as_ref().is_some_and(|restored| restored.unconfirmed);
+        let unconfirmed = catalog.is_unconfirmed();
         View { revision: catalog.view_revision, registries, tenants: catalog.tenants.clone(), rules, unconfirmed }
     }
 

@@ -216,6 +216,10 @@ DncCertificateEnds:
       dnc_certificate_renewal_failing{instance="b"}: "0x60"
       dnc_certificate_expires_seconds{instance="a",certificate="ca",ends="2035-12-31"}: 90000000-60x60
 
+DncBackupLag:
+  fires: {at: 5m, series: {'dnc_backup_lag_seconds{instance="a"}': 5+60x60, 'dnc_backup_lag_seconds{instance="b"}': 7+60x60}}
+  quiet: {at: 5m, series: {'dnc_backup_lag_seconds{instance="a"}': 5x60, 'dnc_backup_lag_seconds{instance="b"}': 7+60x60}}
+
 DncBackupOverdue:
   fires: {at: 7h, series: {'dnc_backup_due_timestamp_seconds{instance="a"}': 600x600, 'dnc_backup_due_timestamp_seconds{instance="b"}': "0x600"}}
   quiet: {at: 7h, series: {'dnc_backup_due_timestamp_seconds{instance="a"}': 7200x600, 'dnc_backup_due_timestamp_seconds{instance="b"}': "0x600"}}

@@ -81,6 +81,12 @@ pub struct Options {
     pub tenant_limits: Vec<TenantLimit>,
     /// Tokens of a company's own login service, which are taken besides API keys.
     pub jwt: JwtOptions,
+    /// The ID of the cluster that this router belongs to, from `dnc cluster status`. Any other cluster returns UNKNOWN until it is
+    /// restored or told to start fresh. Optional.
+    pub expected_cluster_id: String,
+    /// For the temporary cluster of `dnc backup drill`: the router syncs no list and calls no webhook.
+    #[serde(skip)]
+    pub is_drill: bool,
     /// Limits on imports.
     pub import: ImportOptions,
     /// Limits on syncs, and how their sources are reached.
@@ -121,6 +127,9 @@ pub enum BadOptions {
     /// They would limit nobody.
     #[error("tenant_limits apply to API keys and tokens, but authentication is off; enable it or remove the limits")]
     LimitsWithoutKeys,
+    /// It would match no cluster.
+    #[error("expected_cluster_id must be 32 hexadecimal digits, as shown by `dnc cluster status`")]
+    BadClusterId,
     /// Backups cannot be made so.
     #[error("backup.schedule: {0}")]
     BadSchedule(#[from] BadSchedule),
@@ -204,6 +213,8 @@ impl Default for Options {
             admin_key_file: PathBuf::new(),
             tenant_limits: Vec::new(),
             jwt: JwtOptions::default(),
+            expected_cluster_id: String::new(),
+            is_drill: false,
             import: ImportOptions::default(),
             sync: SyncOptions::default(),
             backup: BackupOptions::default(),
@@ -214,6 +225,12 @@ impl Default for Options {
 }
 
 impl Options {
+    /// The expected cluster, if one is set.
+    pub fn expected_cluster(&self) -> Option<u128> {
+        let digits = self.expected_cluster_id.replace('-', "");
+        u128::from_str_radix(&digits, 16).ok().filter(|_| digits.len() == 32)
+    }
+
     /// Refuses settings that make no router.
     pub fn check(&self) -> Result<(), BadOptions> {
         if self.meta.is_empty() && self.nodes.is_empty() {
@@ -229,6 +246,9 @@ impl Options {
             return Err(BadOptions::LimitsWithoutKeys);
         }
         self.backup.schedule()?;
+        if !self.expected_cluster_id.is_empty() && self.expected_cluster().is_none() {
+            return Err(BadOptions::BadClusterId);
+        }
         let import = &self.import;
         let bounds: [(&'static str, u64, u64); 25] = [
             ("backup.keep", self.backup.keep.into(), 10_000),

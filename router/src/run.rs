@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use dnc_admin::backup::ContinuousBackup;
 use dnc_clock as clock;
 use dnc_cluster::{ClusterClient, SharedCluster, actor, can_answer};
 use dnc_keyring::Keyring;
@@ -127,9 +128,13 @@ async fn run_on(
     let cache = CatalogCache::new();
     let tls = listeners.tls;
     let meta = MetaClient::over(tls.clone(), options.meta.clone());
+    let looked = CancellationToken::new();
     let cluster = {
         let reading = ReadPolicy { hedge: Duration::from_millis(options.hedge_ms), leases: options.lease_reads };
-        SharedCluster::from(ClusterClient::from(ShardClient::new(meta.clone(), cache.clone(), reading)))
+        SharedCluster::from(
+            ClusterClient::from(ShardClient::new(meta.clone(), cache.clone(), reading))
+                .kept_empty_until(looked.clone()),
+        )
     };
     let seeds = options.nodes.clone();
     let known_at = (options.meta.clone(), options.nodes.clone());
@@ -153,18 +158,23 @@ async fn run_on(
     let mut recording = JoinSet::new();
     recording.spawn(state.audit.recorder().clone().run());
     recording.spawn(state.violations.clone().run());
-    background.spawn(state.webhooks.clone().keep_delivering(serving.clone()));
+    if !state.options.is_drill {
+        background.spawn(state.webhooks.clone().keep_delivering(serving.clone()));
+        background.spawn(state.syncs.clone().follow_schedules());
+    }
     background.spawn(rules::count(cache.clone(), serving.clone()));
     background.spawn(state.imports.clone().keep_pruning(serving.clone()));
-    background.spawn(state.syncs.clone().follow_schedules());
     background.spawn(state.backups.clone().follow_schedule());
+    background.spawn(look_for_predecessor(state.clone(), looked.clone()));
+    let mut change_log = JoinSet::new();
+    change_log.spawn(ContinuousBackup::new(state.backups.clone()).run());
     background.spawn(state.operators.clone().measure_zones(serving.clone()));
     background.spawn(sync::tell_ages(state.cluster.clone(), serving.clone()));
     if let Some(keys) = token_keys {
         background.spawn(keys.follow(serving.clone()));
     }
     background.spawn(say_why_not(cache.clone(), ready.subscribe(), known_at, serving.clone()));
-    background.spawn(tell_ready(cache, state.audit.clone(), ready, health, serving.clone()));
+    background.spawn(tell_ready(cache, state.audit.clone(), looked, ready, health, serving.clone()));
 
     servers.spawn(serve_grpc(grpc_listener, tls.clone(), services, state.clone(), serving.clone()));
     let app = rest::router(state.clone(), metrics);
@@ -189,11 +199,19 @@ async fn run_on(
     }
     recording.shutdown().await;
     let last = Instant::now() + LAST_COUNTS;
-    let (counted, recorded, published) = tokio::join!(
+    let logging = async {
+        let Some(Ok(log)) = change_log.join_next().await else { return false };
+        log.finish(last).await
+    };
+    let (logged, counted, recorded, published) = tokio::join!(
+        logging,
         state.counting.write(&cluster, last),
         state.audit.recorder().finish(last),
         state.violations.write(last)
     );
+    if !logged {
+        warn!("failed to write the last changes to the backup location before shutdown");
+    }
     if !published {
         warn!("failed to publish the last violations before shutdown");
     }
@@ -208,6 +226,12 @@ async fn run_on(
         Some(Err(why)) => Err(Error::Serve("requests", why.into())),
         None => Ok(()),
     }
+}
+
+async fn look_for_predecessor(state: State, looked: CancellationToken) {
+    let looking =
+        state.backups.look_for_predecessor(state.options.expected_cluster(), state.audit.archive_owner(), looked);
+    state.stop.run_until_cancelled(looking).await;
 }
 
 fn listener(listener: std::net::TcpListener) -> io::Result<TcpListener> {
@@ -247,6 +271,7 @@ async fn say_why_not(
 async fn tell_ready(
     cache: CatalogCache,
     audit: dnc_audit::Audit,
+    looked: CancellationToken,
     ready: watch::Sender<bool>,
     health: HealthReporter,
     stop: CancellationToken,
@@ -265,6 +290,9 @@ async fn tell_ready(
     }
     // Until then nothing is judged.
     if stop.run_until_cancelled(clock::process().is_set()).await.is_none() {
+        return;
+    }
+    if stop.run_until_cancelled(looked.cancelled()).await.is_none() {
         return;
     }
     if stop.run_until_cancelled(audit.wait_open()).await.is_none() {

@@ -59,13 +59,19 @@ pub enum Bug {
     TrimBeforeArchive,
     /// What is in the archive and still in a journal is archived again.
     ArchiveTwice,
+    /// A new cluster beside another one's archive serves as if it had no predecessor.
+    PredecessorIgnored,
+    /// The change log skips the last change of each page.
+    ChangeLogSkips,
+    /// Replicas are not spread over the zones again when a zone returns.
+    ZonesNotRespread,
 }
 
 // === impl Bug ===
 
 impl Bug {
     /// All of them.
-    pub const ALL: [Bug; 24] = [
+    pub const ALL: [Bug; 27] = [
         Bug::AcknowledgeBeforeSync,
         Bug::IgnoreLogTail,
         Bug::TailNotRebuilt,
@@ -90,6 +96,9 @@ impl Bug {
         Bug::GapNotNamed,
         Bug::TrimBeforeArchive,
         Bug::ArchiveTwice,
+        Bug::PredecessorIgnored,
+        Bug::ChangeLogSkips,
+        Bug::ZonesNotRespread,
     ];
 
     /// What it is called in the variable and in reports.
@@ -119,6 +128,9 @@ impl Bug {
             Bug::GapNotNamed => "gap-not-named",
             Bug::TrimBeforeArchive => "trim-before-archive",
             Bug::ArchiveTwice => "archive-twice",
+            Bug::PredecessorIgnored => "predecessor-ignored",
+            Bug::ChangeLogSkips => "change-log-skips",
+            Bug::ZonesNotRespread => "zones-not-respread",
         }
     }
 

@@ -5,6 +5,7 @@
 //! scenario is; the scenarios themselves are in the files beside, by what they hurt.
 
 mod archive;
+mod disasters;
 mod disk;
 mod kills;
 mod lists;
@@ -35,6 +36,10 @@ pub struct Scenario {
     pub small_disk: Option<Victim>,
     /// Settings of the routers, where the usual ones would hide what is looked at.
     pub router_settings: &'static [(&'static str, &'static str)],
+    /// Settings of the meta voters.
+    pub meta_settings: &'static [(&'static str, &'static str)],
+    /// Whether the cluster is backed up and restored. Its catalog's keys and its unarchived audit records are lost.
+    pub loses_cluster: bool,
     /// Whether it is about the audit log, and so cannot be done without one.
     pub needs_audit: bool,
     /// Whether it is one of the few that every change is tried with.
@@ -44,7 +49,7 @@ pub struct Scenario {
 }
 
 /// All files, in the order in which the scenarios are listed and run.
-const THEMES: [&[Scenario]; 7] = [
+const THEMES: [&[Scenario]; 8] = [
     kills::SCENARIOS,
     network::SCENARIOS,
     disk::SCENARIOS,
@@ -52,6 +57,7 @@ const THEMES: [&[Scenario]; 7] = [
     load::SCENARIOS,
     moves::SCENARIOS,
     archive::SCENARIOS,
+    disasters::SCENARIOS,
 ];
 
 /// Routers ask majorities.
@@ -65,6 +71,8 @@ const PLAIN: Scenario = Scenario {
     once: false,
     small_disk: None,
     router_settings: &[],
+    meta_settings: &[],
+    loses_cluster: false,
     needs_audit: false,
     smoke: false,
     round: |_| Vec::new(),

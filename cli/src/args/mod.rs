@@ -92,6 +92,10 @@ pub enum Command {
     ///
     /// Exit codes: 0 on success or if healthy, 1 if unhealthy or if a plan that the command waited for was canceled, 2 on failure.
     Cluster(crate::commands::cluster::ClusterArgs),
+    /// Show everything that needs attention, with the fix for each: lists, rollouts, webhooks, keys, backups and the cluster.
+    ///
+    /// Exit codes: 0 if no finding is critical, 1 if one is, 2 on failure.
+    Doctor(crate::commands::doctor::Doctor),
     /// Show a live view of the cluster: health, checks, nodes, shards and replica moves.
     Top(crate::commands::cluster::top::Top),
     /// Create, list, verify and restore backups, in a directory or in object storage.

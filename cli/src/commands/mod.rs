@@ -9,6 +9,7 @@ mod bar;
 pub mod calls;
 pub mod check;
 pub mod cluster;
+pub mod doctor;
 pub mod encryption;
 pub mod erase;
 pub mod events;

@@ -47,7 +47,7 @@ async fn a_packed_number_costs_no_allocation() -> Result<()> {
     let no_metrics: recorder::Metrics = std::sync::Arc::new(String::new);
     let mut cluster = Cluster::start(
         folder.path(),
-        super::cluster::audit(folder.path())?,
+        dnc_router::Options { audit: super::cluster::audit(folder.path())?, ..Default::default() },
         grpc.listener,
         http.listener,
         no_metrics,

@@ -40,10 +40,10 @@ struct Sockets {
 
 impl Cluster {
     /// Starts all parts. Sockets are bound first, so that everybody's address is known before anybody starts; they are
-    /// others at each start, and the parts tell each other.
+    /// others at each start, and the parts tell each other. `router` has the settings that the wiring does not decide.
     pub fn start(
         folder: &Path,
-        audit: AuditOptions,
+        router: dnc_router::Options,
         grpc: TcpListener,
         http: TcpListener,
         metrics: Metrics,
@@ -100,13 +100,12 @@ impl Cluster {
             meta,
             spool_dir: part_folder(folder, "spool")?,
             secret_key_file: secret_key::file(folder, "secret.key")?,
-            audit,
             // Webhooks may go to what a developer runs on the same machine.
             events: dnc_router::EventOptions {
                 private_targets: vec!["127.0.0.0/8".parse()?, "::1/128".parse()?],
                 ..Default::default()
             },
-            ..dnc_router::Options::default()
+            ..router
         };
         let listeners = dnc_router::Listeners { grpc, http, tls: Tls::clear() };
         let (stop, then_the_others) = (stop.clone(), cluster.after_router.clone().drop_guard());
@@ -191,17 +190,20 @@ fn failure(ended: Ended) -> Result<()> {
 
 /// An audit log with its archive and its key in the data folder.
 pub fn audit(folder: &Path) -> Result<AuditOptions> {
-    let archive =
-        part_folder(folder, "audit")?.canonicalize().context("failed to resolve the audit archive directory")?;
-    let escaped = |byte: &u8| {
-        if byte.is_ascii_alphanumeric() || *byte == b'/' { char::from(*byte).into() } else { format!("%{byte:02X}") }
-    };
-    let path: String = archive.as_os_str().as_encoded_bytes().iter().map(escaped).collect();
     Ok(AuditOptions {
-        place: format!("file://{path}"),
+        place: file_url(&part_folder(folder, "audit")?)?,
         key_file: secret_key::file(folder, "audit.key")?,
         ..AuditOptions::default()
     })
+}
+
+/// The `file://` URL of an existing directory.
+fn file_url(directory: &Path) -> Result<String> {
+    let directory = directory.canonicalize().with_context(|| format!("failed to resolve {}", directory.display()))?;
+    let escaped = |byte: &u8| {
+        if byte.is_ascii_alphanumeric() || *byte == b'/' { char::from(*byte).into() } else { format!("%{byte:02X}") }
+    };
+    Ok(format!("file://{}", directory.as_os_str().as_encoded_bytes().iter().map(escaped).collect::<String>()))
 }
 
 fn part_folder(parent: &Path, name: &str) -> Result<std::path::PathBuf> {

@@ -13,12 +13,13 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::Result;
+use dnc_admin::backup::BackupOptions;
 use dnc_data_dir::Owner;
 use dnc_meta::owner;
 use dnc_router::AuditOptions;
 use tracing::warn;
 
-use self::cluster::Cluster;
+pub use self::cluster::Cluster;
 use crate::config::Setting;
 use crate::connection::contexts::Contexts;
 use crate::folder::Folder;
@@ -28,7 +29,7 @@ use crate::telemetry::{self, LogFormat};
 use crate::{listen, output, recorder, shutdown};
 
 /// How long the cluster may take to be ready.
-const READY_LIMIT: Duration = Duration::from_secs(60);
+pub const READY_LIMIT: Duration = Duration::from_secs(60);
 
 /// Flags of `dnc dev`.
 #[derive(clap::Args)]
@@ -57,6 +58,15 @@ pub struct Flags {
     /// Continue the audit archive of the cluster with this ID, which is permanently gone (`audit.take_over`).
     #[arg(long, value_name = "ID", env = "DNC_AUDIT_TAKE_OVER", conflicts_with = "no_audit")]
     audit_take_over: Option<String>,
+    /// Back up every night and log every change to this location: file:///directory or s3://bucket/path (`backup.place`).
+    #[arg(long, value_name = "LOCATION", env = "DNC_BACKUP__PLACE")]
+    backup_place: Option<String>,
+    /// File with the keys that encrypt backups (`backup.key_file`).
+    #[arg(long, value_name = "FILE", env = "DNC_BACKUP__KEY_FILE")]
+    backup_key_file: Option<PathBuf>,
+    /// Return UNKNOWN if the data directory has another cluster, until it is restored or told to start fresh.
+    #[arg(long, value_name = "ID", env = "DNC_EXPECTED_CLUSTER_ID")]
+    expected_cluster_id: Option<String>,
 }
 
 /// Runs the cluster until a signal ends it.
@@ -98,7 +108,14 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
                 ..cluster::audit(&flags.data_dir)?
             },
         };
-        let mut cluster = Cluster::start(&flags.data_dir, audit, grpc.listener, http.listener, metrics, &stop)?;
+        let (place, key_file) = (flags.backup_place.unwrap_or_default(), flags.backup_key_file.unwrap_or_default());
+        let router = dnc_router::Options {
+            audit,
+            backup: BackupOptions { place, key_file, ..BackupOptions::default() },
+            expected_cluster_id: flags.expected_cluster_id.unwrap_or_default(),
+            ..dnc_router::Options::default()
+        };
+        let mut cluster = Cluster::start(&flags.data_dir, router, grpc.listener, http.listener, metrics, &stop)?;
         match cluster.ready(READY_LIMIT).await {
             Ok(true) => output::line(banner)?,
             Ok(false) => {}

@@ -1,6 +1,7 @@
 //! `dnc router`: what callers talk to. It serves its metrics and health on its public HTTP port, and on one of their own if it is told to.
 
-use std::path::PathBuf;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::Result;
@@ -59,6 +60,12 @@ pub(super) struct Process {
 /// The default settings.
 pub(super) fn defaults() -> (Process, dnc_router::Options) {
     (Process::default(), dnc_router::Options::default())
+}
+
+/// The settings that a router would have with this file and the current environment.
+pub fn options(file: Option<&Path>) -> Result<dnc_router::Options> {
+    let (process, defaults) = defaults();
+    Ok(config::load(file, &BTreeMap::<String, String>::new(), process, defaults)?.1)
 }
 
 /// Runs a router until a signal ends it.

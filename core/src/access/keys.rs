@@ -45,6 +45,9 @@ pub struct Keys {
     pub revision: u64,
     /// By id. There can be thousands.
     pub all: SharedMap<KeyId, Arc<KeyRecord>>,
+    /// The secrets of earlier clusters, under which restored keys were hashed; newest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub inherited: Vec<[u8; 32]>,
 }
 
 // === impl Keys ===
@@ -52,8 +55,10 @@ pub struct Keys {
 impl Keys {
     /// The record of a key, live or not.
     pub fn find(&self, key: &ApiKey, cluster_key: &[u8; 32]) -> Option<&Arc<KeyRecord>> {
-        let digest = key.digest(cluster_key);
-        self.all.get(&ApiKey::id(&digest)).filter(|known| is_same(&known.digest, &digest))
+        std::iter::once(cluster_key).chain(&self.inherited).find_map(|secret| {
+            let digest = key.digest(secret);
+            self.all.get(&ApiKey::id(&digest)).filter(|known| is_same(&known.digest, &digest))
+        })
     }
 }
 

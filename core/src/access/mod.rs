@@ -21,6 +21,8 @@ use crate::ids::TenantId;
 pub const LEVEL: u32 = 2;
 /// Most keys that a catalog holds.
 pub const MAX_KEYS: usize = 10_000;
+/// The number of restores that a key survives.
+pub const MAX_INHERITED: usize = 8;
 
 /// What a call may need.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

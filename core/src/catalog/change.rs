@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Duty, Founding, Move, Purpose, Refusal, RestorePart, Restored, ShardMap, Survivor};
+use super::{Clue, Duty, Founding, Move, Purpose, Refusal, RestorePart, Restored, ShardMap, Survivor};
 use crate::access::{KeyId, KeyRecord};
 use crate::audit::{Actor, Policy};
 use crate::gate::Stage;
 use crate::ids::{NodeId, RegistryId, RequestId, TenantId, VersionId};
-use crate::registry::{Claim, Content, RegistryKind, Settings, SyncRecord};
+use crate::registry::{Claim, Content, ExpiryNotice, RegistryKind, Settings, SyncRecord};
 use crate::release::Release;
 use crate::rule::Rule;
 use crate::tenant::{SettingsPatch, Terms};
@@ -356,6 +356,29 @@ pub enum Change {
         /// Whether an operator confirms this time, even if it is a jump.
         confirm: bool,
     },
+    /// Reports a cluster whose data belongs here. Needs feature level 5.
+    AwaitRestore {
+        /// Its ID.
+        cluster: u128,
+        /// How it was found.
+        clue: Clue,
+    },
+    /// Gives up the data of all awaited clusters.
+    StartFresh,
+    /// Adds the API keys of a restored cluster, except those that exist. Needs feature level 5.
+    RestoreKeys {
+        /// The secrets under which they were hashed.
+        hmac_keys: Vec<[u8; 32]>,
+        /// The keys.
+        keys: Vec<KeyRecord>,
+    },
+    /// Announces that a registry's list expires soon or has expired, once a day at most. Needs feature level 5.
+    NoteExpiry {
+        /// Which registry.
+        registry: RegistryId,
+        /// The notice. Its revision is set here.
+        notice: ExpiryNotice,
+    },
 }
 
 /// A registry to be added.
@@ -397,6 +420,7 @@ impl Change {
                 | Change::ClaimSync { .. }
                 | Change::ScheduleSync { .. }
                 | Change::RestorePart { .. }
+                | Change::NoteExpiry { .. }
                 | Change::OpenAudit { .. }
                 | Change::Archived { .. }
                 | Change::ObserveClock { confirm: false, .. }

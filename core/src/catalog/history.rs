@@ -164,7 +164,7 @@ impl ViewParts {
             registries: catalog.registries.clone(),
             tenants: catalog.tenants.clone(),
             rules: catalog.rules.clone(),
-            unconfirmed: is_unconfirmed(catalog),
+            unconfirmed: catalog.is_unconfirmed(),
         }
     }
 
@@ -197,13 +197,9 @@ impl ViewParts {
         for Difference { key, before, .. } in now.rules.differences(&self.rules) {
             all.push(before.map_or(Replaced::NoRule(*key), |rule| Replaced::Rule(Box::new(Rule::clone(rule)))));
         }
-        all.extend((self.unconfirmed != is_unconfirmed(now)).then_some(Replaced::Unconfirmed(self.unconfirmed)));
+        all.extend((self.unconfirmed != now.is_unconfirmed()).then_some(Replaced::Unconfirmed(self.unconfirmed)));
         all
     }
-}
-
-fn is_unconfirmed(catalog: &Catalog) -> bool {
-    catalog.restored.as_ref().is_some_and(|restored| restored.unconfirmed)
 }
 
 impl Catalog {
@@ -244,7 +240,7 @@ impl Catalog {
         };
         let mut covered: BTreeMap<RegistryId, Extent> =
             self.registries.iter().map(|(id, registry)| (*id, registry.once_covered())).collect();
-        let (mut unconfirmed, steps) = (is_unconfirmed(self), self.history.steps.values());
+        let (mut unconfirmed, steps) = (self.is_unconfirmed(), self.history.steps.values());
         let later: Vec<_> = steps.filter(|step| step.revision >= epoch.0 && step.affects(tenant)).collect();
         for replaced in later.into_iter().rev().flat_map(|step| &step.before).cloned() {
             let mut restore = |id, change: &dyn Fn(&mut Registry)| past.registries.get_mut(&id).map(change);

@@ -24,7 +24,7 @@ use self::history::History;
 pub use self::moves::{Duty, Move, Moves, PastPlan, Plan, Purpose, Repair};
 pub use self::recoveries::{Lineage, Recoveries, Recovery, Survivor};
 pub use self::refusal::Refusal;
-pub use self::restore::{RestorePart, Restored, Restoring};
+pub use self::restore::{Clue, Predecessors, RestoreDetails, RestorePart, Restored, Restoring};
 use crate::access::Keys;
 use crate::audit::Audit;
 use crate::ids::{NodeId, RegistryId, RequestId, ShardId, VersionId};
@@ -90,6 +90,9 @@ pub struct Catalog {
     /// The last trusted time. Kept from feature level 5.
     #[serde(default, skip_serializing_if = "ClockRecord::is_empty")]
     pub clock: ClockRecord,
+    /// The clusters whose place this one takes. Kept from feature level 5.
+    #[serde(default, skip_serializing_if = "Predecessors::is_empty")]
+    pub predecessors: Predecessors,
 }
 
 /// What is settled once, when a cluster is founded.

@@ -232,6 +232,12 @@ pub enum Refusal {
     /// A tenant has its share of a limit.
     #[error("this tenant has used its share of the cluster's {0}; remove some that are no longer needed")]
     ShareUsed(String),
+    /// The cluster stays empty for a restore.
+    #[error(
+        "this cluster replaces another one, and accepts only opt-outs until it is restored: run `dnc backup restore \
+         --latest`, or `dnc backup start-fresh` to give up the other cluster's data"
+    )]
+    AwaitingRestore,
 }
 
 // === impl Refusal ===

@@ -22,7 +22,7 @@ pub use self::settings::{
     Fetch, Guard, KEEP_VERSIONS, MAX_LIST_AGE_DAYS, Reading, Schedule, SealedKey, Settings, Subscription,
 };
 pub use self::states::StateList;
-pub use self::sync::{Claim, MAX_HISTORY, Outcome, SyncRecord, SyncState, Trigger};
+pub use self::sync::{Claim, ExpiryNotice, MAX_HISTORY, Outcome, SyncRecord, SyncState, Trigger};
 pub use self::version::{Additions, Content, Coverage, Extent, LoadReport, Source, Version, VersionState};
 pub use self::waiver::{MAX_WAIVERS, Waiver, end_where_covered};
 use crate::ids::{RegistryId, TenantId, VersionId};

@@ -112,6 +112,11 @@ fn country_defaults(settings: &Settings) -> (Months, u16) {
 // === impl StateList ===
 
 impl StateList {
+    /// The postal codes of the states that keep a list of their own.
+    pub fn states() -> impl Iterator<Item = &'static str> {
+        STATES.iter().map(|row| row.state)
+    }
+
     /// What is known of the list of the state that a registry is for.
     pub fn of(settings: &Settings) -> StateList {
         let place = Place::of_registry(RegistryKind::State, settings).map(|place| place.to_string());

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
 use crate::ids::VersionId;
@@ -21,6 +22,31 @@ pub struct SyncState {
     /// The revisions that the newest of these have made: their places among the events of the catalog.
     #[serde(default, skip_serializing_if = "VecDeque::is_empty")]
     pub revisions: VecDeque<u64>,
+    /// The last notice that its list expires. Kept from feature level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expiry: Option<ExpiryNotice>,
+}
+
+/// A notice that a list expires soon or has expired, which subscribers receive as an event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExpiryNotice {
+    /// The active version.
+    pub version: VersionId,
+    /// The days after `today` on which the list still answers checks; negative if it has expired.
+    pub days_left: i64,
+    /// The day of the notice.
+    pub today: Date,
+    /// Its time, in milliseconds since 1970.
+    pub at_ms: u64,
+    /// The catalog revision that it made: its position among the catalog's events.
+    pub revision: u64,
+}
+
+impl ExpiryNotice {
+    /// Whether this adds nothing to an earlier notice.
+    pub fn repeats(&self, earlier: Option<&ExpiryNotice>) -> bool {
+        earlier.is_some_and(|earlier| (earlier.version, earlier.today) == (self.version, self.today))
+    }
 }
 
 /// The right of one router to sync a registry, until it ends or is renewed.

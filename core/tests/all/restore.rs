@@ -84,7 +84,7 @@ fn parts(catalog: &Catalog) -> Vec<RestorePart> {
 }
 
 fn restored(next: NextIds) -> Restored {
-    Restored { backup: BACKUP, cluster: 9, revision: 50, next, at_ms: 7, unconfirmed: true }
+    Restored { backup: BACKUP, cluster: 9, revision: 50, next, at_ms: 7, unconfirmed: true, details: None }
 }
 
 #[test]

@@ -166,7 +166,13 @@ fn registry() -> Registry {
         previous: Some(VersionId(8)),
         summoned: Some(VersionId(10)),
         versions: versions.into_iter().map(|version| (version.id, version)).collect(),
-        sync: SyncState { claim: Some(claim()), next_ms: Some(9), history: [record()].into(), revisions: [].into() },
+        sync: SyncState {
+            claim: Some(claim()),
+            next_ms: Some(9),
+            history: [record()].into(),
+            revisions: [].into(),
+            expiry: None,
+        },
         given_up: Extent::default(),
     }
 }
@@ -207,7 +213,15 @@ fn next() -> NextIds {
 }
 
 fn restored() -> Restored {
-    Restored { backup: RequestId(6), cluster: 7, revision: 8, next: next(), at_ms: 9, unconfirmed: false }
+    Restored {
+        backup: RequestId(6),
+        cluster: 7,
+        revision: 8,
+        next: next(),
+        at_ms: 9,
+        unconfirmed: false,
+        details: None,
+    }
 }
 
 pub fn catalog() -> Catalog {
@@ -334,7 +348,7 @@ fn policy() -> Policy {
 
 /// The same with what came with feature level 2.
 pub fn catalog_2() -> Catalog {
-    let keys = Keys { revision: 40, all: [(KeyId(9), Arc::new(key()))].into_iter().collect() };
+    let keys = Keys { revision: 40, all: [(KeyId(9), Arc::new(key()))].into_iter().collect(), inherited: Vec::new() };
     Catalog { level: 2, keys, ..catalog_1() }
 }
 
@@ -445,6 +459,28 @@ pub fn changes() -> Vec<Change> {
             rollout: [(RegistryId(1), "10".parse().ok()), (RegistryId(2), None)].into(),
             options: Some(options()),
         })),
+        Change::ObserveClock { now_ms, confirm: true },
+        Change::AwaitRestore { cluster: 1 << 70, clue: dnc_core::catalog::Clue::Archive },
+        Change::StartFresh,
+        Change::RestoreKeys { hmac_keys: vec![[3; 32]], keys: vec![key()] },
+        Change::FinishRestore(Restored {
+            details: Some(dnc_core::catalog::RestoreDetails {
+                backup: RequestId(5),
+                complete_through_ms: 8,
+                replaced: [4].into(),
+            }),
+            ..restored()
+        }),
+        Change::NoteExpiry {
+            registry,
+            notice: dnc_core::registry::ExpiryNotice {
+                version,
+                days_left: -1,
+                today: jiff::civil::date(2026, 12, 1),
+                at_ms: 9,
+                revision: 0,
+            },
+        },
     ]
 }
 

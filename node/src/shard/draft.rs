@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use dnc_consensus::{Keyspace, MachineError, Transition};
+use dnc_core::changes::{ChangeGroup, ChangeKind};
 use dnc_core::codec;
 use dnc_core::command::Attribution;
 use dnc_core::exemption::Exemption;
@@ -46,6 +47,8 @@ pub struct Draft<'d, 't> {
     rules: Rules,
     /// What the feed is told, if the command says when it is given; and the feed's room.
     events: Option<(FeedEntry, u64)>,
+    /// The same for the feed of changes, from feature level 5.
+    changed: Option<(FeedEntry, u64)>,
 }
 
 // === impl Draft ===
@@ -53,8 +56,9 @@ pub struct Draft<'d, 't> {
 impl<'d, 't> Draft<'d, 't> {
     /// No change yet, in one of so many shards.
     pub fn new(tx: &'d mut Transition<'t>, (by, rules): (Option<Attribution>, Rules), shards: u32) -> Draft<'d, 't> {
-        let events =
-            |by: &Attribution| (FeedEntry { at_ms: by.actor.at_ms, items: Vec::new() }, Topic::OptOuts.room(shards));
+        let feed = |topic: Topic| {
+            by.as_ref().map(|by| (FeedEntry { at_ms: by.actor.at_ms, items: Vec::new() }, topic.room(shards)))
+        };
         Draft {
             tx,
             rules,
@@ -66,7 +70,8 @@ impl<'d, 't> Draft<'d, 't> {
             changes: Vec::new(),
             standing: Vec::new(),
             past: Vec::new(),
-            events: by.as_ref().map(events),
+            events: feed(Topic::OptOuts),
+            changed: feed(Topic::Changes).filter(|_| rules >= Rules::Level5),
             notes: by.filter(|by| by.is_audited).map(|by| Notes::new(by.actor)),
         }
     }
@@ -126,8 +131,19 @@ impl<'d, 't> Draft<'d, 't> {
         }
     }
 
+    /// Adds an opt-out or an exemption to the feed of changes.
+    pub fn log(&mut self, kind: ChangeKind, entry: LiveKey) {
+        let Some((changed, _)) = &mut self.changed else { return };
+        let (tenant, registry, number, id) = match entry {
+            LiveKey::Suppression(name) => (name.tenant, Some(name.registry), name.number, name.id),
+            LiveKey::Exemption(name) => (name.tenant, None, name.number, name.id),
+        };
+        changed.add_change(ChangeGroup { kind, tenant, registry }, number, id);
+    }
+
     /// A suppression stands from now on.
     pub fn list(&mut self, name: EntryName, suppression: Suppression) {
+        self.log(ChangeKind::Active, LiveKey::Suppression(name));
         self.publish(name, &suppression, OptOutState::Added);
         let rules = self.rules;
         self.note(name.tenant, name.number, Some(name.id), || journal::suppressed(name.registry, &suppression, rules));
@@ -163,6 +179,7 @@ impl<'d, 't> Draft<'d, 't> {
 
     /// A suppression was removed once; only its trace is there.
     pub fn trace(&mut self, name: EntryName, suppression: Suppression, removal: Removal) {
+        self.log(ChangeKind::Ended, LiveKey::Suppression(name));
         self.past.push(name.number);
         self.put(name.indexed(keys::REMOVED, None, removal.removed_ms), Vec::new());
         let trace: Trace = (suppression, removal);
@@ -172,6 +189,7 @@ impl<'d, 't> Draft<'d, 't> {
     /// Somebody made sure that a suppression still holds.
     pub fn verify(&mut self, name: EntryName, before: Suppression, verified_ms: u64) -> Result<(), ShardError> {
         self.note(name.tenant, name.number, Some(name.id), || Event::Verified);
+        self.log(ChangeKind::Active, LiveKey::Suppression(name));
         let after = Suppression { verified_ms, ..before.clone() };
         self.change(name, &before, &after)
     }
@@ -280,6 +298,7 @@ impl<'d, 't> Draft<'d, 't> {
 
     /// An exemption stands from now on.
     pub fn grant(&mut self, name: ExemptionName, exemption: Exemption) {
+        self.log(ChangeKind::Active, LiveKey::Exemption(name));
         let rules = self.rules;
         self.note(name.tenant, name.number, Some(name.id), || journal::granted(&exemption, rules));
         if let Some(end) = exemption.expires_ms {
@@ -303,6 +322,7 @@ impl<'d, 't> Draft<'d, 't> {
 
     /// An exemption ended once; it is readable, and no more.
     pub fn ended(&mut self, name: ExemptionName, exemption: Exemption, removal: Removal) {
+        self.log(ChangeKind::Ended, LiveKey::Exemption(name));
         self.past.push(name.number);
         let kept: Kept = (exemption, Some(removal));
         self.put(name.whole(), codec::encode(&kept));
@@ -316,8 +336,10 @@ impl<'d, 't> Draft<'d, 't> {
         if let Some(notes) = self.notes.take() {
             notes.write(self.tx)?;
         }
-        if let Some((entry, room)) = self.events.take() {
-            feed::append(self.tx, Topic::OptOuts, &entry, room)?;
+        for (topic, added) in [(Topic::Changes, self.changed.take()), (Topic::OptOuts, self.events.take())] {
+            if let Some((entry, room)) = added {
+                feed::append(self.tx, topic, &entry, room)?;
+            }
         }
         for ((registry, tenant), by) in &self.live {
             let key = keys::live(*registry, *tenant);

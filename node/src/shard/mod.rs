@@ -12,6 +12,7 @@ mod answer;
 mod apply;
 mod bloom;
 mod bundles;
+mod changes;
 mod draft;
 mod feed;
 mod journal;

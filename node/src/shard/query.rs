@@ -17,7 +17,7 @@ use dnc_core::suppression::Removal;
 use jiff::civil::Date;
 
 use super::records::{Kept, read_or_default};
-use super::{Shard, ShardError, feed, journal, keys, scan, scan_from, search, search_exemptions, tables};
+use super::{Shard, ShardError, changes, feed, journal, keys, scan, scan_from, search, search_exemptions, tables};
 
 /// Bytes of records after which an answer ends.
 pub(super) const MAX_BYTES: usize = 4 << 20;
@@ -44,6 +44,7 @@ impl Shard {
             ShardQuery::SearchExemptions(search) => search_exemptions::page(state, search, deadline),
             ShardQuery::ExemptTenants(number) => Ok(ShardAnswer::Tenants(loaded.exempt_tenants(*number))),
             ShardQuery::Past(query) => self.past(&loaded, query).map(ShardAnswer::Past),
+            ShardQuery::Changes { after } => changes::page(state, *after).map(ShardAnswer::Changes),
             ShardQuery::Live => live(state),
             ShardQuery::Counts { tenant, first, last } => counts(state, *tenant, *first, *last),
             ShardQuery::Table { table, after } => tables::page(state, *table, after.as_deref()),

@@ -52,7 +52,8 @@ pub fn page(state: &Keyspace, table: Table, after: Option<&[u8]>) -> Result<Shar
     Ok(ShardAnswer::Table { records, next })
 }
 
-fn record(view: &ReadView<'_>, table: Table, key: &[u8], value: &[u8]) -> Result<Record, ShardError> {
+/// The entry that a key and value of a table mean.
+pub fn record(view: &ReadView<'_>, table: Table, key: &[u8], value: &[u8]) -> Result<Record, ShardError> {
     Ok(match table {
         Table::Standing => {
             let (EntryName { number, registry, .. }, suppression) = entry(key, value, |key| view.get(key))?;

@@ -1,6 +1,7 @@
 //! A feed holds what became of opt-outs, once and in order, until newer entries push it out.
 
 use dnc_core::audit::Actor;
+use dnc_core::changes::{ChangeKind, EntryChange};
 use dnc_core::command::{Attribution, ShardCommand};
 use dnc_core::feed::{FeedEntry, FeedPage, Item, KEEP_MS, OptOutState, Topic};
 use dnc_core::ids::{RequestId, TenantId};
@@ -61,5 +62,25 @@ async fn violations_are_counted_apart_and_read_a_page_at_a_time() {
         (vec![400, 800, 1_200], 2_000)
     );
     assert_eq!(page(&lone, Topic::OptOuts, 0).end, 0);
+    lone.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn changes_come_with_their_entries_as_they_were_left_by_each_change() {
+    let folder = tempfile::tempdir().expect("folder");
+    let lone = Lone::start(folder.path()).await;
+    lone.write(at(1, suppress(2, 1))).await;
+    for command in [at(2, suppress(1, 2)), at(3, suppress(1, 2)), at(4, release(1, 3, &[2]))] {
+        lone.write(ShardCommand::Level5(Box::new(command))).await;
+    }
+    let changes = |after| {
+        let ShardAnswer::Changes(page) = lone.ask(&ShardQuery::Changes { after }) else { panic!("no changes") };
+        let shown = |mut it: EntryChange| (it.at_ms, it.kind, it.record.removal_mut().is_some_and(|how| how.is_some()));
+        (page.from, page.changes.into_iter().map(shown).collect::<Vec<_>>(), page.more)
+    };
+    let (added, removed) = ((2, ChangeKind::Active, false), (4, ChangeKind::Ended, true));
+    assert_eq!(changes(0), (0, vec![added, removed], false));
+    assert_eq!(changes(1), (1, vec![removed], false));
+    assert_eq!(changes(9), (2, Vec::new(), false), "a position that the feed never had is not accepted");
     lone.stop().await;
 }

@@ -312,7 +312,8 @@ impl Watch {
     fn improvement<V: Voter>(&self, voter: &V, catalog: &Catalog, rebalances: bool) -> Option<Change> {
         let steady = self.up_since.iter().filter(|(_, since)| since.elapsed() >= CALM).map(|(node, _)| *node).collect();
         let made_ms = voter.now_ms();
-        let (why, moves) = automatic::next(catalog, &steady, rebalances, made_ms)?;
+        let (why, moves) = automatic::next(catalog, &steady, rebalances, made_ms)
+            .filter(|_| !dnc_planted::is(dnc_planted::Bug::ZonesNotRespread))?;
         Some(Change::AdoptPlan {
             id: voter.new_id(),
             purpose: Purpose { why: why.into(), throttle: 0, made_ms },

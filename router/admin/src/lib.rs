@@ -2,6 +2,7 @@
 //! keys of callers ([`keys`]), reports ([`report`]) and the rollout of the gate ([`rollout`]).
 
 pub mod backup;
+pub mod findings;
 pub mod keys;
 pub mod operate;
 pub mod report;

@@ -14,6 +14,11 @@ pub fn backup_due(ms: u64) {
     gauge!("dnc_backup_due_timestamp_seconds").set(ms as f64 / 1_000.0);
 }
 
+/// The age of the oldest change that the backup location may lack; `None` while no change log is expected.
+pub fn backup_lag(ms: Option<u64>) {
+    gauge!("dnc_backup_lag_seconds").set(ms.map_or(f64::NAN, |ms| ms as f64 / 1_000.0));
+}
+
 /// The cluster's zones; `None` if it has only one.
 pub fn zones(tolerance: Option<&ZoneTolerance>) {
     gauge!("dnc_zones").set(tolerance.map_or(1, |it| it.zones));

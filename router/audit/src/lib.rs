@@ -39,6 +39,7 @@ use dnc_cluster::SharedCluster;
 use dnc_cluster::shares::{Account, Permit, Shares};
 use dnc_core::access::Principal;
 use dnc_core::audit::Actor;
+use dnc_core::catalog::Catalog;
 use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
 use dnc_proof::entry::{CLUSTER, Kind};
@@ -153,9 +154,17 @@ impl Audit {
         self.archiver.is_some()
     }
 
+    /// The cluster that owns this router's archive, if that can be read and this cluster has no open log.
+    pub async fn archive_owner(&self) -> Option<u128> {
+        let archiver = self.archiver.as_ref().filter(|_| self.cluster.known().catalog.audit.log.is_none())?;
+        u128::from_str_radix(&archiver.owner().await.ok()??, 16).ok()
+    }
+
     /// Waits until the log is open, if this router is to open it.
     pub async fn wait_open(&self) {
-        if self.has_archive() && self.cluster.wait_for(OPENS, |catalog| catalog.audit.log.is_some()).await.is_err() {
+        // A cluster that awaits a restore opens no log, and must accept opt-outs.
+        let is_settled = |catalog: &Catalog| catalog.audit.log.is_some() || catalog.awaits_restore();
+        if self.has_archive() && self.cluster.wait_for(OPENS, is_settled).await.is_err() {
             tracing::warn!("the audit log is not open yet: checks are not recorded until it is");
         }
         self.has_waited.store(true, Ordering::Relaxed);

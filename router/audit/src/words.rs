@@ -212,8 +212,11 @@ pub fn change(change: &Change, catalog: &Catalog) -> Outcome {
             .with("lost_nodes", joined(lost))
             .with("shards", joined(shards.iter().map(|left| left.shard))),
         Change::BeginRestore { backup } => of("restore_begun").with("backup", backup),
-        Change::FinishRestore(restored) => of("restore_finished").with("backup", restored.backup),
+        Change::FinishRestore(restored) => of("restore_finished").with("backup", restored.backup_id()),
         Change::ConfirmRestore => of("restore_confirmed"),
+        Change::AwaitRestore { cluster, .. } => of("restore_awaited").with("cluster", format!("{cluster:032x}")),
+        Change::StartFresh => of("started_fresh"),
+        Change::RestoreKeys { keys, .. } => of("keys_restored").with("api_keys", joined(keys.iter().map(|key| key.id))),
         Change::RaiseLevel { to } => of("level_raised").with("level", to),
         Change::HoldLevel { at } => of("level_held").with("level", maybe(*at)),
         // These come before any log is open, or leave no record.
@@ -228,6 +231,7 @@ pub fn change(change: &Change, catalog: &Catalog) -> Outcome {
         | Change::ClaimSync { .. }
         | Change::ScheduleSync { .. }
         | Change::RestorePart { .. }
+        | Change::NoteExpiry { .. }
         | Change::Audited { .. }
         | Change::OpenAudit { .. }
         | Change::Archived { .. } => of("cluster_changed"),

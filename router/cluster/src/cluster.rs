@@ -181,6 +181,10 @@ impl Cluster for ClusterClient {
             // Whoever takes it may belong to another cluster.
             return Ok(Decision::Refused(Refusal::NotFounded));
         }
+        if let Some(looked) = self.looked.as_ref().filter(|_| change.prevents_restore()) {
+            let starting = |_| ProposeError::TimedOut { limit, last: "the router is still starting".into() };
+            tokio::time::timeout(limit, looked.cancelled()).await.map_err(starting)?;
+        }
         if change.is_recorded() && self.known().catalog.audit.log.is_some() {
             let audited = Change::Audited { by: actor::current(), change: Box::new(change.clone()) };
             return self.meta().propose(&audited, limit).await;

@@ -10,6 +10,7 @@ mod client;
 mod cluster;
 pub mod counting;
 pub mod decide;
+pub mod predecessor;
 pub mod shares;
 pub mod telemetry;
 #[cfg(any(test, feature = "testing"))]

@@ -20,6 +20,7 @@ pub enum Kind {
     Synced,
     Violation,
     ProviderStatus,
+    ListExpiring,
     /// Events are missing. It is sent whatever the filter.
     Gap,
     /// Something about the stream itself, by its type.
@@ -98,8 +99,15 @@ struct Data<'a> {
 
 impl Kind {
     /// Those that can be asked for.
-    pub const ALL: [Kind; 6] =
-        [Kind::Suppressed, Kind::Released, Kind::Check, Kind::Synced, Kind::Violation, Kind::ProviderStatus];
+    pub const ALL: [Kind; 7] = [
+        Kind::Suppressed,
+        Kind::Released,
+        Kind::Check,
+        Kind::Synced,
+        Kind::Violation,
+        Kind::ProviderStatus,
+        Kind::ListExpiring,
+    ];
 
     pub fn as_str(self) -> &'static str {
         match self {
@@ -109,6 +117,7 @@ impl Kind {
             Kind::Synced => "dnc.list.synced",
             Kind::Violation => "dnc.compliance.violation",
             Kind::ProviderStatus => "dnc.provider.status",
+            Kind::ListExpiring => "dnc.list.expiring",
             Kind::Gap => "dnc.stream.gap",
             Kind::Stream(name) => name,
         }

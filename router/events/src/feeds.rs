@@ -57,7 +57,10 @@ impl Feed {
     /// Whether a filter takes anything of it.
     pub fn is_wanted(self, filter: &Filter) -> bool {
         match self {
-            Feed::Syncs => filter.wants(Kind::Synced) || filter.wants(Kind::ProviderStatus),
+            Feed::Syncs => {
+                [Kind::Synced, Kind::ProviderStatus, Kind::ListExpiring].into_iter().any(|kind| filter.wants(kind))
+            }
+            Feed::Shard(_, Topic::Changes) => false,
             Feed::Shard(_, Topic::Violations) => filter.wants(Kind::Violation),
             Feed::Shard(_, Topic::OptOuts) => filter.wants(Kind::Suppressed) || filter.wants(Kind::Released),
         }
@@ -122,6 +125,9 @@ fn syncs(catalog: &Catalog, after: Option<u64>, tenant: Option<TenantId>) -> Pag
         catalog.registries.values().filter(|it| it.owner.zip(tenant).is_none_or(|(owner, tenant)| owner == tenant))
     {
         let (history, revisions) = (&registry.sync.history, &registry.sync.revisions);
+        if let Some(notice) = registry.sync.expiry.filter(|notice| 2 * notice.revision > after) {
+            page.events.push((2 * notice.revision, words::of_expiry(registry, &notice)));
+        }
         if revisions.len() == MAX_HISTORY && 2 * revisions[0] > after {
             page.gap = Some(gap("syncs", "expired"));
         }

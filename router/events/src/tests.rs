@@ -210,6 +210,26 @@ async fn syncs_tell_of_new_lists_and_of_each_change_in_how_their_source_stands()
     assert!(!json!(got).to_string().contains("secret"));
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_list_that_expires_soon_is_one_event_a_day_however_many_routers_notice() {
+    let fake = Fake::upgraded();
+    let mut catalog = fake.known().catalog.clone();
+    dnc_cluster::testing::activate(&mut catalog);
+    let federal = catalog.registries.values_mut().next().expect("a registry");
+    federal.settings.max_age_days = 7;
+    fake.begin_with(catalog);
+    let filter = json!({ "event_types": ["dnc.list.expiring"] });
+    let mut subscription = subscribe(&events(&fake, &EventOptions::default()), Role::Telephony, filter, "").await;
+    let routers = [(); 2].map(|()| tokio::spawn(dnc_lists::sync::tell_ages(fake.shared(), CancellationToken::new())));
+    let mut got = Vec::new();
+    let end = tokio::time::Instant::now() + Duration::from_secs(180);
+    while tokio::time::Instant::now() < end {
+        got.extend(all(&mut subscription).await.0);
+    }
+    assert_eq!((each(&got, "/data/registry"), &got[0]["data"]["stale_in_days"]), (vec!["federal"], &json!(7)));
+    routers.iter().for_each(tokio::task::JoinHandle::abort);
+}
+
 #[test]
 fn a_bad_filter_is_refused_without_being_repeated() {
     let many = vec!["a"; 17];

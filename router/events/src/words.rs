@@ -7,7 +7,7 @@ use dnc_core::catalog::Catalog;
 use dnc_core::feed::{FeedEntry, Item, OptOutChange, OptOutState, Violation};
 use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
-use dnc_core::registry::{Outcome, Registry, RegistryKind, SyncRecord};
+use dnc_core::registry::{ExpiryNotice, Outcome, Registry, RegistryKind, SyncRecord};
 use dnc_core::suppression::Origin;
 use dnc_core::verdict::{Judgement, Verdict};
 use dnc_optouts::suppress::shown_scope;
@@ -28,6 +28,8 @@ pub fn of_entry(entry: FeedEntry, catalog: &Catalog) -> Vec<Event> {
                     key: id.0,
                 }));
             }
+            // Only backups read that feed.
+            Item::Changes(..) => {}
             Item::Violation(one) => events.push(violation(one, catalog)),
             Item::Dropped(tenant, count) => {
                 let data = json!({ "of": "violations", "cause": "dropped", "count": count });
@@ -120,6 +122,20 @@ pub fn of_sync(registry: &Registry, record: &SyncRecord, before: Option<&SyncRec
     let changed =
         (now != before).then(|| event(Kind::ProviderStatus, severity, json!({ "status": now, "before": before })));
     synced.into_iter().chain(changed).collect()
+}
+
+/// The event for a list that expires soon or has expired.
+pub fn of_expiry(registry: &Registry, notice: &ExpiryNotice) -> Event {
+    let ExpiryNotice { version, days_left, at_ms, revision, .. } = *notice;
+    let about = About {
+        kind: Kind::ListExpiring,
+        tenant: registry.owner,
+        severity: if days_left < 0 { Severity::Critical } else { Severity::High },
+        providers: vec![(registry.name.clone(), registry.kind)],
+        at_ms,
+        data: json!({ "registry": registry.name, "type": registry.kind.as_str(), "version": version, "stale_in_days": days_left }),
+    };
+    Event { about: Arc::new(about), number: None, key: u128::from(at_ms) << 64 | u128::from(revision) }
 }
 
 /// The lists among some registries.

@@ -149,6 +149,11 @@ impl State {
         self
     }
 
+    /// Whether this router has finished starting.
+    pub fn is_ready(&self) -> bool {
+        dnc_cluster::can_answer(&self.cluster.known().catalog) && self.cluster.knows_time() && self.audit.is_ready()
+    }
+
     /// Sets the address under which this router claims syncs.
     pub fn on_router(mut self, address: &str) -> Self {
         let syncs = self.syncs.clone().on_router(address);

@@ -6,6 +6,7 @@
 //! time, and would disturb each other.
 
 mod audited;
+mod backed_up;
 mod credentials;
 mod dev;
 mod fault;
@@ -28,6 +29,7 @@ use anyhow::{Context, Result, bail};
 use tempfile::TempDir;
 
 pub use self::audited::{ARCHIVE, Audited};
+pub use self::backed_up::BackedUp;
 pub use self::credentials::{Contact, Credentials};
 pub use self::dev::Dev;
 pub use self::fault::{Fault, Recovery};

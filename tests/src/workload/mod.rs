@@ -104,6 +104,29 @@ impl Workload {
         self.recorder.now()
     }
 
+    /// After a restore, sends the suppressions again that were acknowledged in the window that it may lack, and returns their count.
+    /// The releases since the window began are not sent again, so they no longer count as certain.
+    pub async fn resend<T: Target>(&self, target: &T, window: std::ops::Range<history::Moment>) -> Result<usize> {
+        self.recorder.doubt_releases(window.start);
+        let mut events = self.recorder.events();
+        events.retain(|it| it.operation == Operation::Suppress(Outcome::Acknowledged) && window.contains(&it.ended));
+        for Event { client, number, .. } in events.iter().cloned() {
+            let started = self.now();
+            let outcome = target.suppress(number).await;
+            self.recorder.record(Event {
+                client,
+                number,
+                started,
+                ended: self.now(),
+                operation: Operation::Suppress(outcome),
+            });
+            if outcome != Outcome::Acknowledged {
+                bail!("a suppression could not be sent again");
+            }
+        }
+        Ok(events.len())
+    }
+
     /// What the history says so far. Suppressions of which it is too early to tell count as kept.
     pub fn report(&self) -> Report {
         history::check(&self.numbers.world(), &self.recorder.events(), &[], CHECK_DEADLINE)

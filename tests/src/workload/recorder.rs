@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 use std::time::Instant;
 
-use crate::history::{Event, Moment};
+use crate::history::{Event, Moment, Operation, Outcome};
 
 /// A history as it grows, with the one clock for all of it.
 #[derive(Debug)]
@@ -29,6 +29,15 @@ impl Recorder {
     /// Adds what a client saw.
     pub fn record(&self, event: Event) {
         self.events.lock().expect("nobody panics while holding it").push(event);
+    }
+
+    /// Marks the releases that ended after a moment as uncertain.
+    pub fn doubt_releases(&self, after: Moment) {
+        for event in self.events.lock().expect("nobody panics while holding it").iter_mut() {
+            if event.ended > after && event.operation == Operation::Release(Outcome::Acknowledged) {
+                event.operation = Operation::Release(Outcome::Unknown);
+            }
+        }
     }
 
     /// All that was seen so far.

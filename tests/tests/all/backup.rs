@@ -34,7 +34,7 @@ struct Founding {
 
 /// What is true of a cluster, as plain sets.
 #[derive(Clone, Default)]
-struct Truth {
+pub struct Truth {
     /// On the federal list, or on the state's.
     listed: BTreeSet<PhoneNumber>,
     covered: BTreeSet<PhoneNumber>,
@@ -48,9 +48,9 @@ struct Truth {
 
 /// Everything that a cluster tells of what it holds.
 #[derive(Debug, PartialEq)]
-struct Told {
+pub struct Told {
     /// Entries that stand and those that were removed, by tenant and id.
-    entries: BTreeMap<(&'static str, String), v1::Suppression>,
+    pub entries: BTreeMap<(&'static str, String), v1::Suppression>,
     exemptions: Vec<v1::Exemption>,
     registries: Vec<v1::Registry>,
     tenants: Vec<v1::Tenant>,
@@ -92,16 +92,16 @@ impl Truth {
         }
     }
 
-    fn suppress(&mut self, tenant: &'static str, number: PhoneNumber) {
+    pub fn suppress(&mut self, tenant: &'static str, number: PhoneNumber) {
         self.suppressed.entry(tenant).or_default().insert(number);
     }
 }
 
-fn client(cluster: &Cluster, tenant: &str) -> Result<Client> {
+pub fn client(cluster: &Cluster, tenant: &str) -> Result<Client> {
     Ok(Client::new(cluster.router_urls())?.for_tenant(tenant)?)
 }
 
-fn addition(number: PhoneNumber) -> v1::AddSuppressionRequest {
+pub fn addition(number: PhoneNumber) -> v1::AddSuppressionRequest {
     v1::AddSuppressionRequest {
         phone_number: number.to_string(),
         reason: "asked not to be called".into(),
@@ -111,7 +111,7 @@ fn addition(number: PhoneNumber) -> v1::AddSuppressionRequest {
 }
 
 /// Gives a cluster a bit of everything.
-async fn fill(cluster: &Cluster, numbers: &Numbers) -> Result<Truth> {
+pub async fn fill(cluster: &Cluster, numbers: &Numbers) -> Result<Truth> {
     let mut truth = Truth::default();
     cluster.import(&numbers.list_files()).await?;
     // A second load, so that the active version is made from another one.
@@ -203,7 +203,7 @@ fn exempted(tenant: &str, numbers: &Numbers) -> [PhoneNumber; 2] {
 }
 
 /// Every number of the tests, asked for by each tenant and held against the truth.
-async fn judge(cluster: &Cluster, truth: &Truth, numbers: &Numbers) -> Result<()> {
+pub async fn judge(cluster: &Cluster, truth: &Truth, numbers: &Numbers) -> Result<()> {
     let own = numbers.own.iter().flatten();
     let all: BTreeSet<PhoneNumber> =
         truth.listed.iter().chain(&truth.covered).chain(&numbers.uncovered).chain(own).copied().collect();
@@ -226,7 +226,7 @@ async fn judge(cluster: &Cluster, truth: &Truth, numbers: &Numbers) -> Result<()
 }
 
 /// Everything that a cluster tells of what it holds.
-async fn told(cluster: &Cluster, numbers: &Numbers) -> Result<Told> {
+pub async fn told(cluster: &Cluster, numbers: &Numbers) -> Result<Told> {
     let mut entries = BTreeMap::new();
     let mut exemptions = Vec::new();
     let mut rules = Vec::new();
@@ -286,26 +286,26 @@ fn write_on(
 }
 
 /// `dnc backup ...`, as an operator types it.
-fn dnc(cluster: &Cluster, arguments: &[&str]) -> Command {
+pub fn dnc(cluster: &Cluster, arguments: &[&str]) -> Command {
     let mut command = Command::new(cluster.binary());
     command.arg("backup").args(arguments).args(["--output", "json", "--router"]).arg(cluster.router_urls().join(","));
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     command
 }
 
-async fn run(mut command: Command) -> Result<Output> {
+pub async fn run(mut command: Command) -> Result<Output> {
     let running = tokio::task::spawn_blocking(move || command.output());
     Ok(tokio::time::timeout(Duration::from_secs(120), running).await.context("the command hangs")???)
 }
 
-async fn succeed(command: Command) -> Result<Value> {
+pub async fn succeed(command: Command) -> Result<Value> {
     let output = run(command).await?;
     ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     Ok(serde_json::from_slice(&output.stdout)?)
 }
 
 /// Runs what must be refused; what it says.
-async fn refused(command: Command) -> Result<String> {
+pub async fn refused(command: Command) -> Result<String> {
     let output = run(command).await?;
     ensure!(!output.status.success(), "it was done: {}", String::from_utf8_lossy(&output.stdout));
     Ok(String::from_utf8_lossy(&output.stderr).into_owned())

@@ -8,6 +8,7 @@ mod bad_input;
 mod bulks;
 mod calls;
 mod clocks;
+mod continuous_backup;
 mod coverage;
 mod crates;
 mod erase;

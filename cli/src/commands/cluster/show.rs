@@ -15,8 +15,12 @@ use jiff::tz::TimeZone;
 use super::wait::{Waiting, until_ended};
 use super::{Plan, act, recover, text, upgrade};
 use crate::args::{Caller, Output};
+use crate::commands::doctor;
 use crate::commands::{client, explain, plain};
 use crate::output::{self, thousands};
+
+/// The findings that the status shows.
+const FINDINGS: usize = 10;
 
 /// Exit code of a cluster that is not healthy.
 const NOT_HEALTHY: u8 = 1;
@@ -128,10 +132,11 @@ fn named(what: &[String]) -> Result<What> {
 /// Healthy or not, and what may fail.
 pub fn headline(status: &ClusterStatus) -> String {
     let state = if status.healthy { "healthy" } else { "NOT HEALTHY" };
+    let attention = if status.findings.iter().any(|it| it.severity == "critical") { "; NEEDS ATTENTION" } else { "" };
     match status.failures_tolerated {
-        0 => format!("{state}; cannot survive a node failure"),
-        1 => format!("{state}; can survive 1 node failure"),
-        some => format!("{state}; can survive {some} node failures"),
+        0 => format!("{state}; cannot survive a node failure{attention}"),
+        1 => format!("{state}; can survive 1 node failure{attention}"),
+        some => format!("{state}; can survive {some} node failures{attention}"),
     }
 }
 
@@ -164,7 +169,16 @@ fn zones(ZoneTolerance { zones, critical_zones, includes_voters }: &ZoneToleranc
 fn screen(status: &ClusterStatus) -> Result<()> {
     output::line(headline(status))?;
     status.problems.iter().flat_map(problem).try_for_each(output::line)?;
-    let lines: Vec<String> = counts(status).into_iter().chain(status.zone_tolerance.as_ref().map(zones)).collect();
+    if let Some(summary) = doctor::summary(&status.findings) {
+        output::line(summary)?;
+        status.findings.iter().take(FINDINGS).flat_map(doctor::lines).try_for_each(output::line)?;
+        if status.findings.len() > FINDINGS {
+            output::line("  see the rest with dnc doctor")?;
+        }
+    }
+    let id = Some(&status.cluster_id).filter(|id| !id.is_empty()).map(|id| format!("cluster ID: {}", plain(id)));
+    let lines: Vec<String> =
+        counts(status).into_iter().chain(status.zone_tolerance.as_ref().map(zones)).chain(id).collect();
     output::line(format_args!("\n{}\n", lines.join("\n")))?;
     node_table(&status.nodes)?;
     output::line("")?;

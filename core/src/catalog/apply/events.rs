@@ -5,7 +5,7 @@ use crate::feed::LEVEL;
 use crate::ids::TenantId;
 use crate::registry::check_name;
 use crate::tenant::Tenant;
-use crate::webhook::{MAX_OF_TENANT, MAX_WEBHOOKS, Webhook};
+use crate::webhook::{Direction, MAX_OF_TENANT, MAX_WEBHOOKS, Webhook};
 
 impl Catalog {
     pub(super) fn set_webhook(
@@ -30,8 +30,15 @@ impl Catalog {
                 self.check_share("webhooks", MAX_WEBHOOKS, Some(tenant), owners)?;
             }
         }
+        // Routers pause restored webhooks, which a more complete restore would lead to as well.
+        let is_pause = webhook.edition > 1 && matches!(&webhook.direction, Direction::Outbound(to) if to.paused.is_some());
+        let stays_replaceable = is_pause && self.replaceable_restore().is_some();
         changed.webhooks.insert(name, webhook);
-        self.replace_tenant(changed)
+        let decision = self.replace_tenant(changed);
+        if stays_replaceable {
+            self.predecessors.restored_view = self.view_revision;
+        }
+        decision
     }
 
     pub(super) fn remove_webhook(&mut self, tenant: TenantId, name: &str) -> Result<Decision, Refusal> {

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use crate::access::{self, ApiKey, KeyId, KeyRecord, MAX_KEYS};
+use crate::access::{self, ApiKey, KeyId, KeyRecord, MAX_INHERITED, MAX_KEYS};
 use crate::catalog::{Catalog, Decision, Refusal};
 use crate::registry::check_name;
+use crate::release::TENANT_ISOLATION;
 
 impl Catalog {
     pub(super) fn create_key(&mut self, key: KeyRecord) -> Result<Decision, Refusal> {
@@ -45,6 +46,31 @@ impl Catalog {
         self.keys_changed()
     }
 
+    pub(super) fn restore_keys(
+        &mut self,
+        hmac_keys: Vec<[u8; 32]>,
+        mut keys: Vec<KeyRecord>,
+    ) -> Result<Decision, Refusal> {
+        self.check_level(TENANT_ISOLATION)?;
+        self.restored.as_ref().ok_or(Refusal::NotRestored)?;
+        // A key that was revoked here since an earlier attempt stays revoked.
+        keys.retain(|key| !self.keys.all.contains_key(&key.id));
+        if keys.is_empty() {
+            return self.done();
+        }
+        if keys.iter().any(|key| key.tenant.is_some_and(|tenant| !self.tenants.contains_key(&tenant))) {
+            return Err(Refusal::UnknownTenant);
+        }
+        if self.keys.all.len() + keys.len() > MAX_KEYS {
+            return Err(Refusal::Full("keys".into()));
+        }
+        self.keys.inherited = hmac_keys.into_iter().take(MAX_INHERITED).collect();
+        for key in keys {
+            self.keys.all.insert(key.id, Arc::new(key));
+        }
+        self.keys_changed()
+    }
+
     fn insert_key(&mut self, key: KeyRecord) -> Result<(), Refusal> {
         check_name(&key.name)?;
         if key.id != ApiKey::id(&key.digest) || self.keys.all.contains_key(&key.id) {
@@ -76,7 +102,7 @@ mod tests {
     use super::super::founded;
     use super::*;
     use crate::access::Role;
-    use crate::catalog::Change;
+    use crate::catalog::{Change, Restored};
 
     const CLUSTER_KEY: [u8; 32] = [0; 32];
 
@@ -135,6 +161,21 @@ mod tests {
         let stronger = KeyRecord { role: Role::Admin, ..made(2).1 };
         let refused = catalog.apply(Change::RotateKey { key: second.id, ends_ms: 100, successor: stronger });
         assert_eq!(refused, Decision::Refused(Refusal::BadKey));
+    }
+
+    #[test]
+    fn a_restored_key_works_under_the_new_secret_and_is_not_revived_by_a_second_restore() {
+        let (backup, next) = (crate::ids::RequestId(1), Default::default());
+        let restored = Restored { backup, cluster: 9, revision: 1, next, at_ms: 1, unconfirmed: true, details: None };
+        let mut catalog = Catalog { level: TENANT_ISOLATION, restored: Some(restored), ..founded() };
+        let (key, record) = made(0);
+        let restore = Change::RestoreKeys { hmac_keys: vec![CLUSTER_KEY], keys: vec![record.clone()] };
+        catalog.apply(restore.clone());
+        assert_eq!(catalog.keys.find(&key, &[7; 32]).map(|known| known.id), Some(record.id));
+        assert_eq!(catalog.keys.find(&made(1).0, &[7; 32]), None);
+        catalog.apply(Change::RevokeKey { key: record.id, now_ms: 20 });
+        catalog.apply(restore);
+        assert!(!catalog.keys.all[&record.id].is_live(21));
     }
 
     #[test]

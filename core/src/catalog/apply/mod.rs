@@ -67,6 +67,9 @@ impl Catalog {
         if !self.may_change(&change) {
             return Decision::Refused(Refusal::Restoring);
         }
+        if self.is_kept_empty() && change.prevents_restore() {
+            return Decision::Refused(Refusal::AwaitingRestore);
+        }
         let decision = match change {
             Change::Found(founding) => self.found(founding),
             Change::RegisterNode { incarnation, addresses, zone, runs } => {
@@ -104,6 +107,10 @@ impl Catalog {
             Change::RestorePart { backup, part } => self.restore_part(backup, part),
             Change::FinishRestore(restored) => self.finish_restore(restored),
             Change::ConfirmRestore => self.confirm_restore(),
+            Change::AwaitRestore { cluster, clue } => self.await_restore(cluster, clue),
+            Change::StartFresh => self.start_fresh(),
+            Change::RestoreKeys { hmac_keys, keys } => self.restore_keys(hmac_keys, keys),
+            Change::NoteExpiry { registry, notice } => self.note_expiry(registry, notice),
             Change::Read => self.done(),
             Change::Recover { id, why, lost, shards, now_ms } => self.recover(id, why, lost, shards, now_ms),
             Change::Announce { node, incarnation, addresses, zone, runs } => {

@@ -3,14 +3,69 @@
 use std::sync::Arc;
 
 use crate::catalog::{
-    Catalog, Change, Decision, MAX_REGISTRIES, MAX_TENANTS, NextIds, Refusal, RestorePart, Restored, Restoring,
+    Catalog, Change, Clue, Decision, MAX_REGISTRIES, MAX_TENANTS, NextIds, Refusal, RestorePart, Restored, Restoring,
 };
 use crate::ids::RequestId;
 use crate::registry::{Registry, SyncState};
+use crate::release::TENANT_ISOLATION;
 use crate::rule::MAX_RULES;
 use crate::tenant::{DEFAULT_TENANT_ID, Terms};
 
 impl Catalog {
+    /// Whether opt-outs may be missing, so that no number is CLEAR: a restore is awaited, or is not confirmed.
+    pub fn is_unconfirmed(&self) -> bool {
+        self.awaits_restore() || self.restored.as_ref().is_some_and(|restored| restored.unconfirmed)
+    }
+
+    /// Whether the data of a predecessor has been neither restored nor given up.
+    pub fn awaits_restore(&self) -> bool {
+        !self.predecessors.awaited.is_empty()
+    }
+
+    /// Whether the cluster rejects the changes that would prevent the restore that it awaits.
+    pub fn is_kept_empty(&self) -> bool {
+        self.awaits_restore() && self.not_empty().is_none()
+    }
+
+    /// Whether this ID is the cluster's own, or that of a known predecessor.
+    pub fn knows_cluster(&self, cluster: u128) -> bool {
+        self.founding.as_ref().is_some_and(|founding| founding.cluster == cluster)
+            || self.restored.as_ref().is_some_and(|restored| restored.cluster == cluster)
+            || self.predecessors.awaited.contains_key(&cluster)
+            || self.predecessors.replaced.contains(&cluster)
+    }
+
+    /// The last restore, if it is unconfirmed and the catalog is as it left it. A more complete restore may then replace it.
+    pub fn replaceable_restore(&self) -> Option<&Restored> {
+        self.restored.as_ref().filter(|restored| {
+            restored.unconfirmed
+                && restored.next.version == self.next.version
+                && self.predecessors.restored_view == self.view_revision
+        })
+    }
+
+    pub(super) fn await_restore(&mut self, cluster: u128, clue: Clue) -> Result<Decision, Refusal> {
+        self.check_level(TENANT_ISOLATION)?;
+        if !self.knows_cluster(cluster) {
+            self.predecessors.awaited.insert(cluster, clue);
+            self.bump_view();
+        }
+        self.done()
+    }
+
+    pub(super) fn start_fresh(&mut self) -> Result<Decision, Refusal> {
+        if self.awaits_restore() {
+            self.replace_awaited();
+            self.bump_view();
+        }
+        self.done()
+    }
+
+    fn replace_awaited(&mut self) {
+        let awaited = std::mem::take(&mut self.predecessors.awaited);
+        self.predecessors.replaced.extend(awaited.into_keys());
+    }
+
     /// Whether a change may be made while the catalog is restored: nodes come and go, and what judges waits.
     pub(super) fn may_change(&self, change: &Change) -> bool {
         let while_restoring = matches!(
@@ -31,6 +86,7 @@ impl Catalog {
                 | Change::BeginRestore { .. }
                 | Change::RestorePart { .. }
                 | Change::FinishRestore(_)
+                | Change::AwaitRestore { .. }
                 | Change::Read
                 | Change::RaiseLevel { .. }
                 | Change::HoldLevel { .. }
@@ -62,7 +118,7 @@ impl Catalog {
             None if self.restored.as_ref().is_some_and(|restored| restored.backup == backup) => return self.done(),
             None => {}
         }
-        if let Some(why) = self.not_empty() {
+        if let Some(why) = self.not_empty().filter(|_| self.replaceable_restore().is_none()) {
             return Err(Refusal::NotEmpty(why.into()));
         }
         // Those that the founding made hold nothing, and shall take nothing until the backup's are there.
@@ -113,6 +169,9 @@ impl Catalog {
         if self.restored.as_ref().is_some_and(|known| known.backup == restored.backup) {
             return self.done();
         }
+        if restored.details.is_some() {
+            self.check_level(TENANT_ISOLATION)?;
+        }
         let restoring = self.restoring.as_ref().filter(|restoring| restoring.backup == restored.backup);
         let restoring = restoring.ok_or(Refusal::NoRestore)?;
         let next = restored.next;
@@ -128,10 +187,15 @@ impl Catalog {
         let Restoring { backup: _, tenants, registries, rules } = *restoring;
         (self.tenants, self.registries, self.rules) = (tenants, registries, rules);
         self.next = NextIds { node: self.next.node, ..next };
-        self.restored = Some(restored);
         // The new cluster's clock may have been wrong from its start.
         self.clock = Default::default();
-        self.bump_view();
+        self.replace_awaited();
+        let view = self.bump_view();
+        if let Some(details) = &restored.details {
+            self.predecessors.replaced.extend(details.replaced.iter().copied().chain([restored.cluster]));
+            self.predecessors.restored_view = view;
+        }
+        self.restored = Some(restored);
         self.done()
     }
 
@@ -142,6 +206,29 @@ impl Catalog {
             self.bump_view();
         }
         self.done()
+    }
+}
+
+impl Change {
+    /// Whether it makes an empty cluster one that accepts no restore.
+    pub fn prevents_restore(&self) -> bool {
+        matches!(
+            self,
+            Change::CreateRegistry(_)
+                | Change::UpdateRegistry { .. }
+                | Change::RetireRegistry { .. }
+                | Change::BeginVersion { .. }
+                | Change::ClaimSync { .. }
+                | Change::EndSync { .. }
+                | Change::ScheduleSync { .. }
+                | Change::CreateTenant { .. }
+                | Change::UpdateTenant { .. }
+                | Change::PatchTenant(_)
+                | Change::SetAuditPolicy { .. }
+                | Change::SetRollout { .. }
+                | Change::SetWebhook { .. }
+                | Change::AddRule(_)
+        )
     }
 }
 

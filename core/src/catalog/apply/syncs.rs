@@ -3,10 +3,22 @@
 use crate::catalog::{Catalog, Decision, Refusal};
 use crate::feed;
 use crate::ids::RegistryId;
-use crate::registry::{Claim, Registry, SyncRecord};
+use crate::registry::{Claim, ExpiryNotice, Registry, SyncRecord};
+use crate::release::TENANT_ISOLATION;
 use crate::suppression::MAX_TEXT;
 
 impl Catalog {
+    pub(super) fn note_expiry(&mut self, id: RegistryId, notice: ExpiryNotice) -> Result<Decision, Refusal> {
+        self.check_level(TENANT_ISOLATION)?;
+        let revision = self.revision + 1;
+        let registry = self.registries.get_mut(&id).ok_or(Refusal::UnknownRegistry)?;
+        if registry.active == Some(notice.version) && !notice.repeats(registry.sync.expiry.as_ref()) {
+            registry.sync.expiry = Some(ExpiryNotice { revision, ..notice });
+            self.bump();
+        }
+        self.done()
+    }
+
     /// Claims, or renews. A claim that stands is another router's until its time is over.
     pub(super) fn claim_sync(&mut self, registry: RegistryId, claim: Claim) -> Result<Decision, Refusal> {
         let registry = self.syncable(registry)?;

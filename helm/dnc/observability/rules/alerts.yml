@@ -214,6 +214,14 @@ groups:
           summary: a certificate expires soon
           description: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
           runbook_url: docs/runbooks/DncCertificateEnds.md
+      - alert: DncBackupLag
+        expr: min by (namespace) (dnc_backup_lag_seconds) > 60
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: the continuous backup is behind
+          description: "Losing the cluster would lose the last {{ $value | humanizeDuration }} of changes."
+          runbook_url: docs/runbooks/DncBackupLag.md
       - alert: DncBackupOverdue
         expr: time() - max by (namespace) (dnc_backup_due_timestamp_seconds) > 6 * 3600
         for: 5m

@@ -4,6 +4,7 @@
 //! exemption back.
 
 use dnc_consensus::{Keyspace, Transition};
+use dnc_core::changes::ChangeKind;
 use dnc_core::codec;
 use dnc_core::command::ShardReply;
 use dnc_core::erasure::Erased;
@@ -19,7 +20,7 @@ use super::Done;
 use super::exemptions::all_of;
 use super::exemptions_many::is_superseded;
 use super::opt_outs::NONE_STOOD;
-use crate::shard::keys::{self, EntryName, ExemptionName};
+use crate::shard::keys::{self, EntryName, ExemptionName, LiveKey};
 use crate::shard::records::{Trace, entry, said_of_exemption};
 use crate::shard::{Shard, ShardError, scan};
 
@@ -42,6 +43,7 @@ impl Shard {
             if suppression.details != left {
                 erased.opt_outs += 1;
                 draft.say(name, suppression, left)?;
+                draft.log(ChangeKind::Erased, LiveKey::Suppression(name));
             }
         }
         for (name, (suppression, removal)) in removed(&loaded.state, number, tenant)? {
@@ -51,6 +53,7 @@ impl Shard {
             if (&left, &how) != (&suppression, &removal) {
                 erased.removed_opt_outs += 1;
                 draft.trace(name, left, how);
+                draft.log(ChangeKind::Erased, LiveKey::Suppression(name));
             }
         }
         for (exemption, removal) in all_of(&loaded, (number, tenant))? {
@@ -63,7 +66,9 @@ impl Shard {
             let how = left_of_removal(&removal);
             if (&left, &how) != (&exemption, &removal) {
                 erased.ended_exemptions += 1;
-                draft.ended(ExemptionName { number, tenant, id: exemption.id }, left, how);
+                let name = ExemptionName { number, tenant, id: exemption.id };
+                draft.ended(name, left, how);
+                draft.log(ChangeKind::Erased, LiveKey::Exemption(name));
             }
         }
         if !dry_run {

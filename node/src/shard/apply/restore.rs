@@ -33,7 +33,7 @@ impl Shard {
             new += u64::from(match record {
                 Record::Suppression { number, registry, suppression, removal } => {
                     let name = EntryName { number, registry, tenant: suppression.tenant, id: suppression.id };
-                    restore_suppression(&loaded, &mut draft, name, suppression, removal)?
+                    restore_suppression(&loaded, &mut draft, name, suppression, removal, rules)?
                 }
                 Record::Exemption { number, exemption, removal } => {
                     restore_exemption(&loaded, &mut draft, number, exemption, removal)?
@@ -94,6 +94,7 @@ fn restore_suppression(
     name: EntryName,
     suppression: Suppression,
     removal: Option<Removal>,
+    rules: Rules,
 ) -> Result<bool, Stop> {
     match (fate_of(loaded, name)?, removal) {
         (EntryState::Unknown, None) => draft.list(name, suppression),
@@ -102,6 +103,13 @@ fn restore_suppression(
             // With the index keys that it has, which need not be those of the copy.
             let stored = read_entry(draft.state(), name)?.ok_or(ShardError::Index)?;
             draft.remove(name, stored, removal)?;
+            return Ok(false);
+        }
+        (EntryState::Stands, None) if rules >= Rules::Level5 && suppression.verified_ms > suppression.added_ms => {
+            let stored = read_entry(draft.state(), name)?.ok_or(ShardError::Index)?;
+            if stored.verified_ms < suppression.verified_ms {
+                draft.verify(name, stored, suppression.verified_ms)?;
+            }
             return Ok(false);
         }
         (EntryState::Stands, None) | (EntryState::Removed, _) => return Ok(false),

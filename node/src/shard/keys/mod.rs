@@ -363,6 +363,7 @@ pub fn feed(topic: Topic) -> [u8; 2] {
     match topic {
         Topic::OptOuts => [FEED, b'o'],
         Topic::Violations => [FEED, b'v'],
+        Topic::Changes => [FEED, b'c'],
     }
 }
 

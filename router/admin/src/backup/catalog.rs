@@ -1,8 +1,12 @@
-//! The catalog as a file, and what of it is restored: tenants, registries with their active version, rules. Nodes, the
+//! The catalog as a file, and what of it is restored: tenants, registries with their active version, rules, API keys. Nodes, the
 //! shard map and plans belong to a cluster and stay there; other versions are in the file as evidence alone.
 
+use std::collections::BTreeMap;
+
+use dnc_core::access::KeyRecord;
 use dnc_core::catalog::{Catalog, NextIds, RestorePart};
 use dnc_core::registry::{Registry, SyncState};
+use dnc_core::release::TENANT_ISOLATION;
 use dnc_core::rule::Rule;
 use dnc_core::tenant::Tenant;
 use serde::{Deserialize, Serialize};
@@ -24,6 +28,30 @@ pub struct Kept {
     pub rules: Vec<Rule>,
     /// The last ids that were given.
     pub next: NextIds,
+    /// The API keys. Kept from feature level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keys: Option<KeptKeys>,
+    /// If the cluster had an unconfirmed restore: the time after which it may lack changes, in milliseconds since 1970.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub incomplete_after_ms: Option<u64>,
+}
+
+/// The hashes of API keys, never the keys themselves.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeptKeys {
+    /// The secrets under which they were hashed, newest first.
+    pub hmac_keys: Vec<[u8; 32]>,
+    /// The keys.
+    pub records: Vec<KeyRecord>,
+}
+
+impl KeptKeys {
+    /// Applies the revocations and rotations of a later time.
+    pub fn end_as_in(&mut self, later: &KeptKeys) {
+        let later: BTreeMap<_, _> = later.records.iter().map(|key| (key.id, key)).collect();
+        // Only a key that has ended is ever deleted.
+        self.records = self.records.iter().filter_map(|key| later.get(&key.id).copied().cloned()).collect();
+    }
 }
 
 // === impl Kept ===
@@ -31,12 +59,29 @@ pub struct Kept {
 impl Kept {
     /// What is kept of a catalog.
     pub fn of(catalog: &Catalog) -> Self {
+        let keys = || KeptKeys {
+            // Without keys there is no reason to store the secret.
+            hmac_keys: match catalog.keys.all.is_empty() {
+                true => Vec::new(),
+                false => catalog.hmac_key().into_iter().chain(catalog.keys.inherited.iter().copied()).collect(),
+            },
+            records: catalog.keys.all.values().map(|key| key.as_ref().clone()).collect(),
+        };
+        let unconfirmed = catalog.restored.as_ref().filter(|restored| restored.unconfirmed);
         Self {
+            keys: (catalog.level >= TENANT_ISOLATION).then(keys),
+            incomplete_after_ms: unconfirmed.and_then(|restored| Some(restored.details.as_ref()?.complete_through_ms)),
             tenants: catalog.tenants.values().map(|tenant| tenant.as_ref().clone()).collect(),
             registries: catalog.registries.values().cloned().collect(),
             rules: catalog.rules.values().map(|rule| rule.as_ref().clone()).collect(),
             next: catalog.next,
         }
+    }
+
+    /// Only what a restore needs.
+    pub fn restorable(catalog: &Catalog) -> Self {
+        let kept = Self::of(catalog);
+        Self { registries: kept.registries.iter().map(alone).collect(), ..kept }
     }
 
     /// The names of its tenants and registries.
@@ -56,6 +101,12 @@ impl Kept {
     }
 }
 
+/// Takes the list out of a registry, which then makes the numbers that it covered UNKNOWN until it is loaded again.
+pub fn unload(registry: &mut Registry) {
+    *registry = Registry { active: None, versions: BTreeMap::new(), ..alone(registry) };
+    registry.sync.next_ms = registry.sync.next_ms.map(|_| 0);
+}
+
 /// A registry with its active version alone, made from no other.
 fn alone(registry: &Registry) -> Registry {
     let mut registry = registry.clone();
@@ -63,7 +114,8 @@ fn alone(registry: &Registry) -> Registry {
     registry.given_up = registry.once_covered();
     registry.versions.retain(|id, _| Some(*id) == registry.active);
     registry.versions.values_mut().for_each(|version| version.ancestry.clear());
-    let sync = SyncState { claim: None, revisions: Default::default(), ..std::mem::take(&mut registry.sync) };
+    let sync =
+        SyncState { claim: None, revisions: Default::default(), expiry: None, ..std::mem::take(&mut registry.sync) };
     Registry { previous: None, summoned: None, sync, ..registry }
 }
 
@@ -177,8 +229,15 @@ mod tests {
         for part in kept.parts() {
             done(&mut new, Change::RestorePart { backup, part });
         }
-        let restored =
-            Restored { backup, cluster: 1, revision: old.revision, next: kept.next, at_ms: 7, unconfirmed: false };
+        let restored = Restored {
+            backup,
+            cluster: 1,
+            revision: old.revision,
+            next: kept.next,
+            at_ms: 7,
+            unconfirmed: false,
+            details: None,
+        };
         done(&mut new, Change::FinishRestore(restored));
         assert_eq!((&new.tenants, &new.rules), (&old.tenants, &old.rules));
         let (was, is) = (&old.registries[&RegistryId(1)], &new.registries[&RegistryId(1)]);

@@ -16,6 +16,7 @@ use dnc_core::ids::{RequestId, ShardId, VersionId};
 use dnc_core::query::{ShardAnswer, ShardQuery};
 use dnc_core::record::Table;
 use dnc_core::registry::{Content, Registry};
+use dnc_core::release::TENANT_ISOLATION;
 use dnc_meta_client::CatalogSnapshot;
 use jiff::Timestamp;
 use tokio::time::Instant;
@@ -26,8 +27,8 @@ use super::error::Error;
 use super::lines::Names;
 use super::manifest::{FORMAT, File, Holds, MANIFEST, Manifest, SEALED, table_file};
 use super::progress::Progress;
-use super::store::Store;
-use super::{ASK, blocks};
+use super::store::{Sink, Store};
+use super::{ASK, blocks, change_log};
 
 /// A backup being made.
 struct Making<'a> {
@@ -49,12 +50,18 @@ pub fn name(now: Timestamp) -> String {
 pub async fn run(cluster: &SharedCluster, store: &Store, name: &str, progress: &Progress) -> Result<Manifest, Error> {
     let began = clock::timestamp();
     let known = fixed(cluster).await?;
+    store.begin(name).await?;
+    // Before the catalog that names the entries' tenants, so that every entry up to these positions is written.
+    let feed_positions = match known.catalog.level >= TENANT_ISOLATION {
+        true => Some(change_log::feed_ends(cluster).await?),
+        false => None,
+    };
+    let known = fixed(cluster).await?;
     let catalog = &known.catalog;
     let cluster_id = catalog.founding.as_ref().ok_or(Error::NotReady)?.cluster;
     let id = Uuid::now_v7();
     tracing::info!(name, revision = catalog.revision, "backup started");
     let shards = catalog.shard_map.shards();
-    store.begin(name).await?;
     let mut making = Making { cluster, store, progress, name: name.to_owned(), shards, files: Vec::new() };
     making.catalog(catalog).await?;
     let names = Names::of(catalog);
@@ -78,6 +85,8 @@ pub async fn run(cluster: &SharedCluster, store: &Store, name: &str, progress: &
         level: catalog.level,
         shards,
         encrypted_with: store.sealing(),
+        feed_positions,
+        replaced: catalog.predecessors.replaced.iter().map(|id| format!("{id:032x}")).collect(),
         files: std::mem::take(&mut making.files),
         sha256: String::new(),
     };
@@ -93,6 +102,9 @@ async fn fixed(cluster: &SharedCluster) -> Result<Arc<CatalogSnapshot>, Error> {
     let (_, known) = decide::propose(cluster, &Change::Read, decide::deadline()).await?;
     if known.catalog.restoring.is_some() {
         return Err(Error::Restoring);
+    }
+    if known.catalog.awaits_restore() {
+        return Err(Error::AwaitingRestore);
     }
     Ok(known)
 }
@@ -147,46 +159,11 @@ impl Making<'_> {
         let file = format!("registry-{}-{version}.blocks", registry.name);
         self.progress.step("writing", &file);
         let mut sink = self.store.create(&self.name, &file).await?;
-        let mut sum = Seal { checksum: 0, numbers: 0 };
-        let mut entries = 0;
-        for shard in (0..self.shards).map(ShardId) {
-            let mut from = Some(BlockId(0));
-            while let Some(first) = from {
-                let query = ShardQuery::Blocks { registry: registry.id, version, from: first };
-                let answer = self.cluster.query(shard, &query, Instant::now() + ASK).await;
-                let ShardAnswer::Blocks { blocks, next } = answer.map_err(|why| self.gone(registry, version, why))?
-                else {
-                    return Err(Error::Unexpected);
-                };
-                let mut bytes = Vec::new();
-                for (id, block) in &blocks {
-                    sum.checksum = sum.checksum.wrapping_add(block.checksum(*id));
-                    sum.numbers += block.len() as u64;
-                    blocks::put(*id, block, &mut bytes);
-                }
-                sink.write(&bytes, self.progress).await?;
-                entries += blocks.len() as u64;
-                self.progress.advance(blocks.len() as u64, 0);
-                from = next.filter(|next| *next > first);
-            }
-        }
-        if sum != (Seal { checksum: content.checksum, numbers: content.numbers }) {
-            return Err(Error::OtherVersion(registry.name.clone()));
-        }
+        let entries = copy_version(self.cluster, (registry, version, content), &mut sink, self.progress).await?;
         let (bytes, sha256) = sink.finish(self.progress).await?;
         let holds = Holds::Version { registry: registry.id, version };
-        self.files.push(File { name: file, holds, bytes, sha256, entries, numbers: sum.numbers });
+        self.files.push(File { name: file, holds, bytes, sha256, entries, numbers: content.numbers });
         Ok(())
-    }
-
-    /// Why a shard does not show a version.
-    fn gone(&self, registry: &Registry, version: VersionId, why: dnc_cluster::QueryError) -> Error {
-        let known = self.cluster.known();
-        let now = known.catalog.registries.get(&registry.id).and_then(|registry| registry.versions.get(&version));
-        match now.and_then(|version| version.content()) {
-            Some(_) => Error::Unanswered(why),
-            None => Error::VersionGone(registry.name.clone()),
-        }
     }
 
     /// From here on it is a backup.
@@ -197,5 +174,51 @@ impl Making<'_> {
         sink.write(&manifest.clone().encode(), self.progress).await?;
         sink.finish(self.progress).await?;
         self.store.settle(&self.name).await
+    }
+}
+
+/// Writes all shards' blocks of a version, and verifies them. Returns their count.
+pub async fn copy_version(
+    cluster: &SharedCluster,
+    (registry, version, content): (&Registry, VersionId, &Content),
+    sink: &mut Sink,
+    progress: &Progress,
+) -> Result<u64, Error> {
+    let mut sum = Seal { checksum: 0, numbers: 0 };
+    let mut entries = 0;
+    for shard in (0..cluster.known().catalog.shard_map.shards()).map(ShardId) {
+        let mut from = Some(BlockId(0));
+        while let Some(first) = from {
+            let query = ShardQuery::Blocks { registry: registry.id, version, from: first };
+            let answer = cluster.query(shard, &query, Instant::now() + ASK).await;
+            let ShardAnswer::Blocks { blocks, next } = answer.map_err(|why| gone(cluster, registry, version, why))?
+            else {
+                return Err(Error::Unexpected);
+            };
+            let mut bytes = Vec::new();
+            for (id, block) in &blocks {
+                sum.checksum = sum.checksum.wrapping_add(block.checksum(*id));
+                sum.numbers += block.len() as u64;
+                blocks::put(*id, block, &mut bytes);
+            }
+            sink.write(&bytes, progress).await?;
+            entries += blocks.len() as u64;
+            progress.advance(blocks.len() as u64, 0);
+            from = next.filter(|next| *next > first);
+        }
+    }
+    if sum != (Seal { checksum: content.checksum, numbers: content.numbers }) {
+        return Err(Error::OtherVersion(registry.name.clone()));
+    }
+    Ok(entries)
+}
+
+/// Why a shard does not show a version.
+fn gone(cluster: &SharedCluster, registry: &Registry, version: VersionId, why: dnc_cluster::QueryError) -> Error {
+    let known = cluster.known();
+    let now = known.catalog.registries.get(&registry.id).and_then(|registry| registry.versions.get(&version));
+    match now.and_then(|version| version.content()) {
+        Some(_) => Error::Unanswered(why),
+        None => Error::VersionGone(registry.name.clone()),
     }
 }

@@ -82,6 +82,17 @@ pub enum Error {
     /// There is nothing to make a backup of.
     #[error("the cluster is being restored from a backup, and its data is incomplete until the restore finishes")]
     Restoring,
+    /// Its backup would hide the predecessor's, and there is nothing to confirm.
+    #[error(
+        "this cluster replaces another one and is not restored yet: run `dnc backup restore --latest`, or `dnc backup start-fresh`"
+    )]
+    AwaitingRestore,
+    /// No single backup fits the request.
+    #[error("{0}")]
+    NoChoice(String),
+    /// Whoever can write a backup could make themselves an admin.
+    #[error("only an admin key may restore API keys")]
+    KeysNeedAdmin,
     /// Something is there already.
     #[error("the cluster is not empty: {0}; restore the backup into a new cluster")]
     NotEmpty(String),
@@ -137,7 +148,7 @@ impl Error {
 impl Failure for Error {
     fn kind(&self) -> Kind {
         match self {
-            Error::UnconfiguredLocation => Kind::Forbidden,
+            Error::UnconfiguredLocation | Error::KeysNeedAdmin => Kind::Forbidden,
             Error::NeedsLevel(_) => Kind::Precondition,
             Error::Invalid(_) | Error::Place(_) => Kind::Invalid,
             Error::Unknown(_) => Kind::NotFound,
@@ -148,6 +159,8 @@ impl Failure for Error {
             | Error::Keys(_)
             | Error::Damaged { .. }
             | Error::Restoring
+            | Error::AwaitingRestore
+            | Error::NoChoice(_)
             | Error::NotEmpty(_)
             | Error::Refused { .. }
             | Error::Store { .. } => Kind::Precondition,

@@ -62,6 +62,12 @@ impl Names {
         Self { tenants, registries, tenant_ids, registry_ids }
     }
 
+    /// Whether an entry's tenant and registry are known here.
+    pub fn knows(&self, record: &Record) -> bool {
+        self.tenants.contains_key(&record.tenant())
+            && !matches!(record, Record::Suppression { registry, .. } if !self.registries.contains_key(registry))
+    }
+
     /// An entry as a line, its end included. None if its tenant or registry is not known here: then it is younger than
     /// the catalog that the names are from.
     pub fn line(&self, record: Record) -> Option<Vec<u8>> {

@@ -11,6 +11,7 @@ use dnc_proto::v1;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
+use super::change_log::FeedPosition;
 use super::error::Error;
 
 /// The manifest's own name.
@@ -50,6 +51,12 @@ pub struct Manifest {
     /// The name of the key that its files are encrypted with; empty if they are in the clear.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub encrypted_with: String,
+    /// Where each shard's feed of changes ended when the backup started. Absent below feature level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub feed_positions: Option<Vec<FeedPosition>>,
+    /// The IDs of the clusters that this one had replaced.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub replaced: Vec<String>,
     /// Its files.
     pub files: Vec<File>,
     /// SHA-256 of this manifest, in JSON without spaces and with this field empty.
@@ -161,6 +168,16 @@ impl Manifest {
         self.backup_id.parse().ok()
     }
 
+    /// When it started, in milliseconds since 1970.
+    pub fn began_ms(&self) -> u64 {
+        millis(&self.began_at).unwrap_or(0)
+    }
+
+    /// When it was complete, in milliseconds since 1970.
+    pub fn completed_ms(&self) -> u64 {
+        millis(&self.completed_at).unwrap_or(u64::MAX)
+    }
+
     /// The one file that holds this.
     pub fn file(&self, holds: Holds) -> Result<&File, Error> {
         let mut found = self.files.iter().filter(|file| file.holds == holds);
@@ -205,6 +222,11 @@ impl Manifest {
         let bare = Manifest { sha256: String::new(), ..self.clone() };
         hex(&Sha256::digest(serde_json::to_vec(&bare).expect("texts and numbers are JSON")))
     }
+}
+
+/// An RFC 3339 time in milliseconds since 1970.
+pub fn millis(time: &str) -> Option<u64> {
+    time.parse::<jiff::Timestamp>().ok()?.as_millisecond().try_into().ok()
 }
 
 /// The name of a table's file.
@@ -265,6 +287,8 @@ pub mod tests {
             level: 1,
             shards: 16,
             encrypted_with: String::new(),
+            feed_positions: None,
+            replaced: Vec::new(),
             files: vec![
                 file("catalog.json", Holds::Catalog),
                 file("suppressions.jsonl", Holds::Table(Table::Standing)),

@@ -4,14 +4,19 @@
 //! written last: without it there is no backup. [`create`] reads one revision of the catalog, then the tables of each
 //! shard and the blocks of each active version; [`restore`] verifies all of it first, has the shards take it, and makes
 //! it count in one change of the catalog. Where the router has keys for it, files are sealed ([`seal`]). Entries are lines of JSON ([`lines`]), lists are blocks ([`blocks`]).
-//! `docs/adr/0014` says why it is right. One of these runs at a time on a router; each ends when its caller leaves.
+//! Between backups, routers write a [`change_log`]. `docs/adr/0014` says why it is right. One of these runs at a time on a router; each ends when its caller leaves.
 
 mod blocks;
 mod catalog;
+mod change_log;
+mod choose;
+mod continuous;
 mod create;
 mod error;
 mod lines;
 mod manifest;
+mod plan;
+mod predecessor;
 mod progress;
 mod refill;
 mod restore;
@@ -29,10 +34,13 @@ use dnc_cluster::SharedCluster;
 use dnc_core::access::{Principal, Role};
 use dnc_proto::v1;
 use dnc_remote::Location;
-use tokio::sync::Semaphore;
+use parking_lot::Mutex;
+use tokio::sync::{Notify, Semaphore};
 use tokio_util::sync::CancellationToken;
 
+pub use self::continuous::{BackupStatus, ContinuousBackup};
 pub use self::error::Error;
+use self::manifest::Manifest;
 pub use self::progress::Progress;
 pub use self::schedule::BackupOptions;
 use self::store::Store;
@@ -50,6 +58,9 @@ pub struct Backups {
     lists: Arc<dnc_lists::Options>,
     schedule: BackupOptions,
     slot: Arc<Semaphore>,
+    status: Arc<Mutex<BackupStatus>>,
+    /// Tells the schedule that the change log needs a full backup.
+    needs_backup: Arc<Notify>,
     stop: CancellationToken,
 }
 
@@ -63,7 +74,9 @@ impl Backups {
         schedule: BackupOptions,
         stop: CancellationToken,
     ) -> Self {
-        Self { cluster, lists, schedule, slot: Arc::new(Semaphore::new(1)), stop }
+        let status =
+            Arc::new(Mutex::new(BackupStatus { is_configured: !schedule.place.is_empty(), ..BackupStatus::default() }));
+        Self { cluster, lists, schedule, slot: Arc::new(Semaphore::new(1)), status, needs_backup: Arc::default(), stop }
     }
 
     /// Fails unless the client may use a location. A backup has every tenant's opt-outs, so only an admin may choose freely.
@@ -105,35 +118,37 @@ impl Backups {
         Ok(v1::BackupResult { backup: Some(manifest.shown()), ..v1::BackupResult::default() })
     }
 
-    /// Restores a backup into a new cluster; `confirm` says that nothing came after it which would have to be brought again.
+    /// Restores a backup into a new cluster.
     pub async fn restore(
         &self,
-        place: &str,
-        name: &str,
-        confirm: bool,
+        by: &Principal,
+        request: &v1::RestoreBackupRequest,
         progress: &Progress,
     ) -> Result<v1::BackupResult, Error> {
+        if request.with_keys && by.roles().all(|role| role != Role::Admin) {
+            return Err(Error::KeysNeedAdmin);
+        }
         let work = async {
-            let store = Store::open(place, &self.lists.sync).await?.with_keys(&self.schedule).await?;
-            restore::run(&self.cluster, &self.lists.import, &store, name, confirm, progress).await
+            let store = Store::open(&request.place, &self.lists.sync).await?.with_keys(&self.schedule).await?;
+            restore::run(&self.cluster, &self.lists.import, &store, request, progress).await
         };
-        let (manifest, known) = self.bounded("restore", progress, work).await?;
-        Ok(v1::BackupResult {
-            backup: Some(manifest.shown()),
-            restored_at_revision: known.catalog.view_revision,
-            unconfirmed: known.view.unconfirmed,
-        })
+        self.bounded("restore", progress, work).await
     }
 
     /// Says that opt-outs are there that came after the backup which the cluster was restored from.
     pub async fn confirm(&self) -> Result<v1::RestoreConfirmed, Error> {
         let known = restore::confirm(&self.cluster).await?;
-        let backup = known.catalog.restored.as_ref().map(|restored| restored.backup);
+        let backup = known.catalog.restored.as_ref().map(|restored| restored.backup_id());
         tracing::info!(revision = known.catalog.view_revision, "restore confirmed; numbers can be CLEAR again");
         Ok(v1::RestoreConfirmed {
             backup_id: backup.ok_or(Error::Unexpected)?.to_string(),
             revision: known.catalog.view_revision,
         })
+    }
+
+    fn cluster_id(&self) -> Result<String, Error> {
+        let founded = self.cluster.known().catalog.founding.as_ref().map(|founding| founding.cluster);
+        Ok(format!("{:032x}", founded.ok_or(Error::NotReady)?))
     }
 
     /// Does what takes long, within its limits: one at a time, until the caller leaves, the router stops or the time is up.

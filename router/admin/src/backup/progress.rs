@@ -25,6 +25,11 @@ impl Progress {
         Self { sender, now: Mutex::new((v1::BackupProgress::default(), Instant::now())) }
     }
 
+    /// For work that has no client.
+    pub fn unheard() -> Self {
+        Self::new(mpsc::channel(1).0)
+    }
+
     /// Something begins that goes over so many bytes; 0 if it is not known.
     pub fn total(&self, total_bytes: u64) {
         self.now.lock().0 = v1::BackupProgress { total_bytes, ..v1::BackupProgress::default() };

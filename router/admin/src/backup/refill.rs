@@ -15,11 +15,12 @@ use tokio::time::Instant;
 
 use super::ASK;
 use super::blocks::Blocks;
+use super::change_log::{Erasures, Replay, entry_key};
 use super::error::Error;
 use super::lines::Names;
 use super::manifest::{File, Manifest};
 use super::progress::Progress;
-use super::store::Store;
+use super::store::{Source, Store};
 
 /// Entries that are held before they are written, and bytes of blocks.
 const ROUND: usize = 16_000;
@@ -37,6 +38,8 @@ pub struct Refill<'a> {
     pub store: &'a Store,
     /// Which backup.
     pub manifest: &'a Manifest,
+    /// What must not come back.
+    pub erasures: &'a Erasures,
     /// Whom to tell.
     pub progress: &'a Progress,
     /// Shards of the cluster.
@@ -75,31 +78,61 @@ impl Refill<'_> {
         self.write_records(waiting).await
     }
 
+    /// The changes of the change log. Returns their count.
+    pub async fn changes(&self, replay: &Replay, names: &Names) -> Result<u64, Error> {
+        self.progress.step("restoring", "the change log");
+        let (mut segments, mut count) = (std::pin::pin!(replay.records()), 0);
+        // Of an entry that changed in several segments, one command must not have two copies.
+        let mut waiting: BTreeMap<_, Record> = BTreeMap::new();
+        while let Some(records) = segments.try_next().await? {
+            // The other entries are newer than the catalog, and so than the time that the restore is complete through.
+            for mut record in records.into_iter().filter(|record| names.knows(record)) {
+                count += 1;
+                let has_ended = record.removal_mut().is_some_and(|removal| removal.is_some());
+                let known = waiting.entry(entry_key(&record)).or_insert_with(|| record.clone());
+                if has_ended || known.removal_mut().is_some_and(|removal| removal.is_none()) {
+                    *known = record;
+                }
+            }
+            if waiting.len() >= ROUND {
+                self.write_changes(std::mem::take(&mut waiting).into_values()).await?;
+            }
+        }
+        self.write_changes(waiting.into_values()).await?;
+        Ok(count)
+    }
+
+    async fn write_changes(&self, records: impl Iterator<Item = Record> + Send) -> Result<(), Error> {
+        self.write_records(records.map(|record| (record.size(), record)).map(|(size, record)| (record, size)).collect())
+            .await
+    }
+
     /// All blocks of a version. What each shard sealed.
-    pub async fn version(&self, registry: RegistryId, version: VersionId, file: &File) -> Result<Vec<Seal>, Error> {
-        self.progress.step("restoring", &file.name);
-        let mut source = self.store.read(self.manifest, file).await?;
+    pub async fn version(
+        &self,
+        registry: RegistryId,
+        version: VersionId,
+        mut source: Source,
+    ) -> Result<Vec<Seal>, Error> {
+        let name = source.name().to_owned();
+        self.progress.step("restoring", &name);
         let mut blocks = Blocks::default();
-        let (mut waiting, mut bytes, mut entries) = (Vec::new(), 0, 0);
+        let (mut waiting, mut bytes) = (Vec::new(), 0);
         while let Some(piece) = source.next().await? {
             blocks.push(&piece);
             self.progress.advance(0, piece.len() as u64);
-            while let Some((id, block)) = blocks.next().map_err(|why| Error::damaged(&file.name, why.to_string()))? {
+            while let Some((id, block)) = blocks.next().map_err(|why| Error::damaged(&name, why.to_string()))? {
                 bytes += block.as_bytes().len() + OVERHEAD;
                 waiting.push((id, block));
-                entries += 1;
                 if bytes >= ROUND_BYTES {
                     bytes = 0;
                     self.write_blocks(registry, version, std::mem::take(&mut waiting)).await?;
                 }
             }
         }
-        blocks.end().map_err(|why| Error::damaged(&file.name, why.to_string()))?;
-        if entries != file.entries {
-            return Err(Error::damaged(&file.name, "its number of blocks does not match the manifest"));
-        }
+        blocks.end().map_err(|why| Error::damaged(&name, why.to_string()))?;
         self.write_blocks(registry, version, waiting).await?;
-        self.progress.step("sealing", &file.name);
+        self.progress.step("sealing", &name);
         futures::stream::iter((0..self.shards).map(ShardId))
             .map(|shard| self.seal(shard, registry, version))
             .buffered(AT_ONCE)
@@ -107,7 +140,8 @@ impl Refill<'_> {
             .await
     }
 
-    async fn write_records(&self, records: Vec<(Record, usize)>) -> Result<(), Error> {
+    async fn write_records(&self, mut records: Vec<(Record, usize)>) -> Result<(), Error> {
+        records.iter_mut().for_each(|(record, _)| self.erasures.apply(record));
         let shards = self.shards;
         let shard_of = |record: &Record| match record {
             Record::Suppression { number, .. } | Record::Exemption { number, .. } => {

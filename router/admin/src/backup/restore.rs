@@ -1,6 +1,6 @@
-//! Restoring a backup into a newly founded cluster.
+//! Restoring a backup and its change log into a newly founded cluster.
 //!
-//! All files are verified before anything is changed. Then the catalog notes that it is being restored, which keeps
+//! All files are verified before anything is changed ([`Plan`]). Then the catalog notes that it is being restored, which keeps
 //! everybody else from changing it; the shards take entries and blocks; and one change of the catalog makes all of it
 //! count. Until then there is no registry, so no check is CLEAR. Every step can be done twice: a restore that was
 //! interrupted is begun again, and finds what is there.
@@ -8,155 +8,200 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use dnc_clock::now_ms;
+use dnc_clock::{now_ms, time};
 use dnc_cluster::{SharedCluster, can_answer, decide};
-use dnc_core::catalog::{Catalog, Change, Restored};
-use dnc_core::command::Seal;
-use dnc_core::ids::{RequestId, ShardId};
+use dnc_core::catalog::{Catalog, Change, RestoreDetails, Restored};
+use dnc_core::command::{MAX_BATCH, Seal};
+use dnc_core::ids::ShardId;
 use dnc_core::query::{ShardAnswer, ShardQuery};
 use dnc_core::record::Table;
 use dnc_core::registry::Registry;
-use dnc_core::release::{LEVEL, TENANT_ISOLATION};
+use dnc_core::release::TENANT_ISOLATION;
 use dnc_lists::import::ImportOptions;
 use dnc_lists::import::ready::{self, Expected};
 use dnc_meta_client::CatalogSnapshot;
+use dnc_proto::v1;
 use futures::{StreamExt, TryStreamExt};
 use tokio::time::Instant;
 
-use super::catalog::Kept;
+use super::ASK;
+use super::change_log::Target;
 use super::error::Error;
-use super::manifest::{Holds, Manifest, table_file};
+use super::manifest::Holds;
+use super::plan::Plan;
 use super::progress::Progress;
 use super::refill::Refill;
 use super::store::Store;
-use super::{ASK, verify};
 
 /// Shards that are asked at once.
 const SHARDS_AT_ONCE: usize = 16;
-/// Longest catalog, bytes: JSON of what the meta group holds.
-const MAX_CATALOG: u64 = 256 << 20;
 
-/// Restores a backup; `confirm` says that nothing came after it. Its manifest, and the catalog that answers checks by it.
+/// Restores a backup, and as much of the change log as the request asks for.
 pub async fn run(
     cluster: &SharedCluster,
     options: &ImportOptions,
     store: &Store,
-    name: &str,
-    confirm: bool,
+    request: &v1::RestoreBackupRequest,
     progress: &Progress,
-) -> Result<(Manifest, Arc<CatalogSnapshot>), Error> {
-    let manifest = verify::manifest(store, name).await?;
-    let backup = manifest.id().ok_or(Error::Unexpected)?;
-    store.check_key(&manifest)?;
-    verify::run(store, &manifest, progress).await?;
-    let mut kept = catalog(store, &manifest).await?;
-    for level in manifest.level + 1..=LEVEL {
-        kept.registries.iter_mut().for_each(|registry| _ = registry.correct_defaults(level));
+) -> Result<v1::BackupResult, Error> {
+    if !can_answer(&cluster.known().catalog) {
+        return Err(Error::NotReady);
     }
-    // Older members would drop the settings of this level. A new cluster reaches its level a moment after its founding.
-    if manifest.level >= TENANT_ISOLATION {
+    // A new cluster reaches its level a moment after its founding, and then learns of its predecessor.
+    cluster.reaches_level(TENANT_ISOLATION).await;
+    let plan = Plan::make(store, request, &cluster.known().catalog, progress).await?;
+    // Older members would drop the settings of this level.
+    if plan.manifest.level >= TENANT_ISOLATION || plan.target != Target::Backup {
         let reached = cluster.wait_for(ASK, |catalog| catalog.level >= TENANT_ISOLATION).await;
         reached.map_err(|_| Error::NeedsLevel(TENANT_ISOLATION))?;
     }
-    if !begin(cluster, backup).await? {
+    let mut replayed_changes = 0;
+    if begin(cluster, &plan).await? {
+        replayed_changes = fill(cluster, options, store, &plan, progress).await?;
+        finish(cluster, &plan, request.confirm).await?;
+    } else if request.confirm {
         // It was restored before, and whoever asked for it may not have heard of it.
-        let known = if confirm { self::confirm(cluster).await? } else { cluster.known() };
-        decide::confirm(cluster, &known, decide::deadline()).await?;
-        return Ok((manifest, known));
+        confirm(cluster).await?;
     }
-    for part in kept.parts() {
-        decide::propose(cluster, &Change::RestorePart { backup, part }, decide::deadline()).await?;
-    }
-    let shards = cluster.known().catalog.shard_map.shards();
-    progress.total(manifest.bytes());
-    let refill = Refill { cluster, store, manifest: &manifest, progress, shards };
-    let names = kept.names();
-    for table in Table::ALL {
-        refill.table(table, manifest.file(Holds::Table(table))?, &names).await?;
-    }
-    for registry in &kept.registries {
-        version(&refill, registry, options).await?;
-    }
-    let restored = Restored {
-        backup,
-        cluster: u128::from_str_radix(&manifest.cluster_id, 16).map_err(|_| Error::Unexpected)?,
-        revision: manifest.revision,
-        next: kept.next,
-        at_ms: now_ms(),
-        unconfirmed: !confirm,
-    };
-    let (_, known) = decide::decide(cluster, &Change::FinishRestore(restored), decide::deadline()).await?;
-    tracing::info!(name, revision = known.catalog.view_revision, "backup restored");
-    Ok((manifest, known))
+    let restored_keys = if request.with_keys { restore_keys(cluster, &plan).await? } else { 0 };
+    let known = cluster.known();
+    decide::confirm(cluster, &known, decide::deadline()).await?;
+    tracing::info!(name = plan.manifest.name, revision = known.catalog.view_revision, "backup restored");
+    let details = known.catalog.restored.as_ref().and_then(|restored| restored.details.as_ref());
+    Ok(v1::BackupResult {
+        backup: Some(plan.manifest.shown()),
+        restored_at_revision: known.catalog.view_revision,
+        unconfirmed: known.view.unconfirmed,
+        complete_through: time(details.map_or(plan.complete_through_ms, |details| details.complete_through_ms)),
+        later_changes_through: plan.replay.later_ms.map(time).unwrap_or_default(),
+        replayed_changes,
+        restored_keys,
+        notes: plan.notes,
+    })
 }
 
 /// Says that opt-outs are there that came after the backup; the catalog in which that is so.
 pub async fn confirm(cluster: &SharedCluster) -> Result<Arc<CatalogSnapshot>, Error> {
+    if cluster.known().catalog.awaits_restore() {
+        return Err(Error::AwaitingRestore);
+    }
     let (_, known) = decide::decide(cluster, &Change::ConfirmRestore, decide::deadline()).await?;
     Ok(known)
 }
 
-/// Notes that this backup is being restored. Whether it still has to be: not if it was before.
-async fn begin(cluster: &SharedCluster, backup: RequestId) -> Result<bool, Error> {
-    let known = cluster.known();
-    if !can_answer(&known.catalog) {
-        return Err(Error::NotReady);
-    }
+/// Notes that this restore is running. Whether it still has to be done: not if it was before.
+async fn begin(cluster: &SharedCluster, plan: &Plan) -> Result<bool, Error> {
+    let (backup, known) = (plan.id, cluster.known());
+    let catalog = &known.catalog;
     let is_under_way = |catalog: &Catalog| catalog.restoring.as_ref().is_some_and(|now| now.backup == backup);
-    let is_restored = |catalog: &Catalog| catalog.restored.as_ref().is_some_and(|then| then.backup == backup);
-    if !is_under_way(&known.catalog) && !is_restored(&known.catalog) {
-        if let Some(why) = known.catalog.not_empty() {
+    let is_restored = catalog.restored.as_ref().is_some_and(|then| then.backup == backup);
+    // The whole log includes whatever an earlier restore of the same cluster has brought.
+    let is_of_source = |earlier: &Restored| format!("{:032x}", earlier.cluster) == plan.manifest.cluster_id;
+    let completes = plan.target == Target::Latest && catalog.replaceable_restore().is_some_and(is_of_source);
+    if catalog.restoring.is_none() && !is_restored && !completes {
+        if let Some(why) = catalog.not_empty().or(catalog.restored.as_ref().map(|_| "it was already restored")) {
             return Err(Error::NotEmpty(why.into()));
         }
-        shards_are_empty(cluster, known.catalog.shard_map.shards()).await?;
+        check_mergeable(cluster, catalog, plan).await?;
     }
     let (_, known) = decide::propose(cluster, &Change::BeginRestore { backup }, decide::deadline()).await?;
     Ok(is_under_way(&known.catalog))
 }
 
-/// Refuses shards that hold entries: they would be mixed with those of the backup.
-async fn shards_are_empty(cluster: &SharedCluster, shards: u32) -> Result<(), Error> {
-    let questions = [Table::Standing, Table::Removed, Table::Exemptions]
-        .into_iter()
-        .flat_map(|table| (0..shards).map(move |shard| (table, ShardId(shard))));
-    futures::stream::iter(questions)
-        .map(|(table, shard)| async move {
-            let query = ShardQuery::Table { table, after: None };
-            match cluster.query(shard, &query, Instant::now() + ASK).await? {
-                ShardAnswer::Table { records, .. } if records.is_empty() => Ok(()),
-                ShardAnswer::Table { .. } => {
-                    let what = table_file(table).trim_end_matches(".jsonl");
-                    Err(Error::NotEmpty(format!("shard {shard} contains entries ({what})")))
-                }
-                _ => Err(Error::Unexpected),
-            }
-        })
-        .buffer_unordered(SHARDS_AT_ONCE)
-        .try_collect()
-        .await
+/// The cluster's opt-outs are kept, so their registry must exist afterwards. Its exemptions would bypass the backup's revocations.
+async fn check_mergeable(cluster: &SharedCluster, catalog: &Catalog, plan: &Plan) -> Result<(), Error> {
+    let is_kept = |own: &Registry| plan.kept.registries.iter().any(|kept| kept.id == own.id && kept.kind.is_live());
+    let tables = match catalog.registries.values().filter(|registry| registry.kind.is_live()).all(is_kept) {
+        true => [(Table::Exemptions, "exemptions")].as_slice(),
+        false => &[(Table::Exemptions, "exemptions"), (Table::Standing, "opt-outs"), (Table::Removed, "opt-outs")],
+    };
+    let shards = (0..catalog.shard_map.shards()).map(ShardId);
+    let questions: Vec<_> = shards.flat_map(|shard| tables.iter().map(move |table| (shard, *table))).collect();
+    futures::stream::iter(
+        questions
+            .into_iter()
+            .map(|(shard, (table, what))| check_empty(cluster, shard, table, what))
+            .collect::<Vec<_>>(),
+    )
+    .buffer_unordered(SHARDS_AT_ONCE)
+    .try_collect()
+    .await
 }
 
-/// What the backup holds of its cluster's catalog.
-async fn catalog(store: &Store, manifest: &Manifest) -> Result<Kept, Error> {
-    let file = manifest.file(Holds::Catalog)?;
-    if file.bytes > MAX_CATALOG {
-        return Err(Error::damaged(&file.name, "it exceeds the maximum size of a catalog"));
+async fn check_empty(cluster: &SharedCluster, shard: ShardId, table: Table, what: &str) -> Result<(), Error> {
+    match cluster.query(shard, &ShardQuery::Table { table, after: None }, Instant::now() + ASK).await? {
+        ShardAnswer::Table { records, .. } if records.is_empty() => Ok(()),
+        ShardAnswer::Table { .. } => Err(Error::NotEmpty(format!("it has {what}"))),
+        _ => Err(Error::Unexpected),
     }
-    let mut text = Vec::new();
-    let mut source = store.read(manifest, file).await?;
-    while let Some(piece) = source.next().await? {
-        text.extend_from_slice(&piece);
+}
+
+/// Stages the catalog, and writes entries and lists to the shards. Returns the count of replayed changes.
+async fn fill(
+    cluster: &SharedCluster,
+    options: &ImportOptions,
+    store: &Store,
+    plan: &Plan,
+    progress: &Progress,
+) -> Result<u64, Error> {
+    for part in plan.kept.parts() {
+        decide::propose(cluster, &Change::RestorePart { backup: plan.id, part }, decide::deadline()).await?;
     }
-    serde_json::from_slice(&text).map_err(|_| Error::damaged(&file.name, "it is not a valid catalog"))
+    let (manifest, shards) = (&plan.manifest, cluster.known().catalog.shard_map.shards());
+    progress.total(manifest.bytes());
+    let refill = Refill { cluster, store, manifest, erasures: &plan.replay.erasures, progress, shards };
+    // Tenants and registries are never deleted or renamed, so a later catalog knows all of the backup's.
+    let names = plan.kept.names();
+    for table in Table::ALL {
+        refill.table(table, manifest.file(Holds::Table(table))?, &names).await?;
+    }
+    let replayed = refill.changes(&plan.replay, &names).await?;
+    for registry in &plan.kept.registries {
+        version(&refill, plan, registry, options).await?;
+    }
+    Ok(replayed)
+}
+
+async fn finish(cluster: &SharedCluster, plan: &Plan, confirm: bool) -> Result<(), Error> {
+    let (manifest, id) =
+        (&plan.manifest, |text: &String| u128::from_str_radix(text, 16).map_err(|_| Error::Unexpected));
+    let details = RestoreDetails {
+        backup: manifest.id().ok_or(Error::Unexpected)?,
+        complete_through_ms: plan.complete_through_ms,
+        replaced: manifest.replaced.iter().map(id).collect::<Result<_, _>>()?,
+    };
+    let restored = Restored {
+        backup: plan.id,
+        cluster: id(&manifest.cluster_id)?,
+        revision: manifest.revision,
+        next: plan.kept.next,
+        at_ms: now_ms(),
+        unconfirmed: !confirm,
+        details: (cluster.known().catalog.level >= TENANT_ISOLATION).then_some(details),
+    };
+    decide::propose(cluster, &Change::FinishRestore(restored), decide::deadline()).await?;
+    Ok(())
+}
+
+/// Returns the count of active keys.
+async fn restore_keys(cluster: &SharedCluster, plan: &Plan) -> Result<u64, Error> {
+    let Some(kept) = &plan.kept.keys else { return Ok(0) };
+    let active: Vec<_> = kept.records.iter().filter(|key| key.is_live(now_ms())).cloned().collect();
+    for keys in active.chunks(MAX_BATCH) {
+        let change = Change::RestoreKeys { hmac_keys: kept.hmac_keys.clone(), keys: keys.to_vec() };
+        decide::propose(cluster, &change, decide::deadline()).await?;
+    }
+    Ok(active.len() as u64)
 }
 
 /// Has the shards take the active version of a registry, and the replicas have it ready.
-async fn version(refill: &Refill<'_>, registry: &Registry, options: &ImportOptions) -> Result<(), Error> {
+async fn version(refill: &Refill<'_>, plan: &Plan, registry: &Registry, options: &ImportOptions) -> Result<(), Error> {
     let Some((version, content)) = registry.active_version() else {
         return Ok(());
     };
-    let file = refill.manifest.file(Holds::Version { registry: registry.id, version })?;
-    let seals = refill.version(registry.id, version, file).await?;
+    let source =
+        plan.list(registry.id, version).await?.ok_or_else(|| Error::damaged(&registry.name, "it is missing"))?;
+    let seals = refill.version(registry.id, version, source).await?;
     let sum = seals.iter().fold(Seal { checksum: 0, numbers: 0 }, |sum, seal| Seal {
         checksum: sum.checksum.wrapping_add(seal.checksum),
         numbers: sum.numbers + seal.numbers,

@@ -4,27 +4,36 @@
 //! it, and the others see that it was begun. Two that begin in the same second make one more than is needed, which is deleted
 //! in its turn. So no word of the cluster is needed, and backups go on while nothing can be decided.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use dnc_clock::{self as clock, now_ms};
+use dnc_cluster::can_answer;
+use dnc_core::catalog::Catalog;
+use dnc_core::release::TENANT_ISOLATION;
 use dnc_lists::schedule::{BadSchedule, Schedule};
-use dnc_proto::v1;
+use dnc_retry::RetryPolicy;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
+use super::change_log::ChangeLog;
 use super::store::Store;
-use super::{Backups, Error, Progress, create, verify};
+use super::{Backups, Error, Manifest, Progress, create, verify};
 use crate::telemetry;
 
 /// Routers look within so long after a backup is due.
 const STAGGER_MS: u64 = 60_000;
+/// The same when the change log needs a backup to start from.
+const URGENT_STAGGER_MS: u64 = 2_000;
+/// How long another router's backup is waited for in that case.
+const URGENT_WAIT_MS: u64 = 300_000;
 /// The place is looked at so often at least.
 const LOOK_MS: u64 = 3_600_000;
-/// After so long a look that failed is repeated.
-const RETRY_MS: u64 = 600_000;
+/// When a look that failed is repeated.
+const RETRY: RetryPolicy = RetryPolicy::jittered(Duration::from_secs(5), Duration::from_secs(600));
 /// So long a backup by schedule may take. One that was begun longer ago and is not complete was broken off.
 const LIMIT: Duration = Duration::from_secs(6 * 3_600);
 
@@ -32,7 +41,7 @@ const LIMIT: Duration = Duration::from_secs(6 * 3_600);
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct BackupOptions {
-    /// Where they go: `file:///folder` or `s3://bucket/path`. None are made without it.
+    /// Where they go: `file:///folder` or `s3://bucket/path`. The change log goes there too. None are made without it.
     pub place: String,
     /// When: five fields of cron.
     pub schedule: String,
@@ -75,39 +84,53 @@ impl Backups {
         let (false, Ok(schedule)) = (plan.place.is_empty(), plan.schedule()) else { return };
         // Until it is known better: a place that cannot be looked at has no backup.
         telemetry::backup_due(now_ms());
-        let mut pause = 0;
-        loop {
-            let stagger = rand::random_range(0..STAGGER_MS);
-            tokio::select! {
-                () = self.stop.cancelled() => return,
-                () = tokio::time::sleep(Duration::from_millis(pause + stagger)) => {}
-            }
-            pause = match self.tend(&schedule).await {
-                Ok(due) => due.saturating_sub(now_ms()).min(LOOK_MS),
-                Err(why) => {
-                    tracing::warn!(%why, "scheduled backup failed; retrying");
-                    RETRY_MS
+        let (mut pause, mut backoff) = (0, RETRY.backoff());
+        let following = async {
+            loop {
+                let stagger = Duration::from_millis(pause + rand::random_range(0..STAGGER_MS));
+                if tokio::time::timeout(stagger, self.needs_backup.notified()).await.is_ok() {
+                    tokio::time::sleep(Duration::from_millis(rand::random_range(0..URGENT_STAGGER_MS))).await;
                 }
-            };
-        }
+                while self.cluster.wait_for(LIMIT, has_data).await.is_err() {}
+                let tended = self.tend(&schedule).await;
+                self.status.lock().backup_problem = tended.as_ref().err().map(Error::to_string);
+                match tended {
+                    Ok(due) => {
+                        pause = due.saturating_sub(now_ms()).min(LOOK_MS);
+                        backoff.reset();
+                    }
+                    Err(why) => {
+                        tracing::warn!(%why, "scheduled backup failed; retrying");
+                        pause = 0;
+                        tokio::time::sleep(backoff.next_delay()).await;
+                    }
+                }
+            }
+        };
+        let _: Option<()> = self.stop.run_until_cancelled(following).await;
     }
 
     /// Makes a backup if one is due, and deletes those that are too many. When the next one is due, milliseconds since 1970.
     async fn tend(&self, schedule: &Schedule) -> Result<u64, Error> {
-        let plan = &self.schedule;
-        let founded = self.cluster.known().catalog.founding.as_ref().map(|founding| founding.cluster);
-        let cluster = format!("{:032x}", founded.ok_or(Error::NotReady)?);
+        let (plan, cluster) = (&self.schedule, self.cluster_id()?);
+        let has_log = self.cluster.reaches_level(TENANT_ISOLATION).await;
         let store = Store::open_to_write(&plan.place, &self.lists.sync).await?.with_keys(plan).await?;
+        let log = ChangeLog::new(&store, &cluster);
         let look = async || {
-            let backups = verify::list(&store).await?.backups;
+            let (all, incomplete) = verify::survey(&store).await?;
+            self.note_other_clusters(&all);
+            let own: Vec<Manifest> = all.into_iter().filter(|backup| backup.cluster_id == cluster).collect();
             // One that is only being made does not count here: it may fail, and nobody would hear of it.
-            if let Some(last) = last_complete(&backups, &cluster) {
-                telemetry::backup_due(after(schedule, last));
+            if let Some(last) = own.first() {
+                telemetry::backup_due(after(schedule, last.began_ms()));
             }
-            Ok::<_, Error>(backups)
+            let gap_ms = log.head().await?.and_then(|head| head.gap).map_or(0, |gap| gap.found_ms);
+            let is_usable = |last: &&Manifest| !has_log || (last.feed_positions.is_some() && last.began_ms() >= gap_ms);
+            let last = own.first().filter(is_usable).map(Manifest::began_ms);
+            Ok::<_, Error>((due(schedule, last, &incomplete, now_ms()), own))
         };
-        let mut backups = look().await?;
-        if due(schedule, &backups, &cluster, now_ms()) <= now_ms() {
+        let (mut next_ms, mut own) = look().await?;
+        if next_ms <= now_ms() {
             let (sender, _unheard) = mpsc::channel(1);
             let (name, progress) = (create::name(clock::timestamp()), Progress::new(sender));
             let work = tokio::time::timeout(LIMIT, create::run(&self.cluster, &store, &name, &progress));
@@ -119,49 +142,55 @@ impl Backups {
                 }
                 return Err(why);
             }
-            backups = look().await?;
+            (next_ms, own) = look().await?;
         }
-        for name in outdated(&backups, &cluster, plan.keep) {
-            store.remove(name).await?;
-            tracing::info!(name, "old backup deleted");
+        let (kept, outdated) = own.split_at(own.len().min(plan.keep.into()));
+        for backup in outdated {
+            store.remove(&backup.name).await?;
+            tracing::info!(name = backup.name, "old backup deleted");
         }
-        Ok(due(schedule, &backups, &cluster, now_ms()))
+        if let Some(oldest) = kept.last().filter(|_| !outdated.is_empty()) {
+            log.prune(oldest.began_ms()).await?;
+        }
+        Ok(next_ms)
+    }
+
+    /// Warns once about the backups of clusters that this one did not replace.
+    fn note_other_clusters(&self, backups: &[Manifest]) {
+        let known = self.cluster.known();
+        let is_other = |id: &&String| u128::from_str_radix(id, 16).is_ok_and(|id| !known.catalog.knows_cluster(id));
+        let others: BTreeSet<String> =
+            backups.iter().map(|backup| &backup.cluster_id).filter(is_other).cloned().collect();
+        if std::mem::replace(&mut self.status.lock().other_clusters, others.clone()) != others && !others.is_empty() {
+            tracing::warn!(
+                ?others,
+                "the backup location has backups of other clusters; if this cluster replaces one, restore it"
+            );
+        }
     }
 }
 
-/// When the next backup is due: by the schedule after the last one was begun, or now if there is none. One that is being made
+/// Whether a backup of the cluster would have its data.
+fn has_data(catalog: &Catalog) -> bool {
+    can_answer(catalog) && catalog.restoring.is_none() && !catalog.awaits_restore()
+}
+
+/// When the next backup is due: by the schedule after the last usable one was begun, or now if there is none. One that is being made
 /// counts too, whosever it is: only when it is complete does it say of which cluster.
-fn due(schedule: &Schedule, backups: &[v1::Backup], cluster: &str, now_ms: u64) -> u64 {
-    let being_made = backups
-        .iter()
-        .filter(|backup| backup.state == "incomplete")
-        .filter_map(|backup| began_ms(&backup.name))
-        .filter(|began| began + LIMIT.as_millis() as u64 > now_ms);
-    let last = being_made.chain(last_complete(backups, cluster)).max();
-    last.map_or(now_ms, |last| after(schedule, last))
+fn due(schedule: &Schedule, last_ms: Option<u64>, incomplete: &[String], now_ms: u64) -> u64 {
+    let being_made = incomplete.iter().filter_map(|name| began_ms(name)).max();
+    match last_ms {
+        Some(last_ms) => {
+            let being_made = being_made.filter(|began| began + LIMIT.as_millis() as u64 > now_ms);
+            after(schedule, being_made.map_or(last_ms, |began| began.max(last_ms)))
+        }
+        None => being_made.map_or(now_ms, |began| now_ms.max(began + URGENT_WAIT_MS)),
+    }
 }
 
 /// The next time of the schedule, or never.
 fn after(schedule: &Schedule, ms: u64) -> u64 {
     schedule.next_after(ms).unwrap_or(u64::MAX)
-}
-
-/// When the last complete backup of this cluster was begun.
-fn last_complete(backups: &[v1::Backup], cluster: &str) -> Option<u64> {
-    complete(backups, cluster).filter_map(|backup| began_ms(&backup.name)).max()
-}
-
-/// The complete backups of this cluster: others may have the same place.
-fn complete<'b>(backups: &'b [v1::Backup], cluster: &str) -> impl Iterator<Item = &'b v1::Backup> {
-    backups.iter().filter(move |backup| backup.state == "complete" && backup.cluster_id == cluster)
-}
-
-/// The complete backups of this cluster that are more than are kept.
-fn outdated<'b>(backups: &'b [v1::Backup], cluster: &str, keep: u16) -> Vec<&'b str> {
-    let mut names: Vec<&str> = complete(backups, cluster).map(|backup| backup.name.as_str()).collect();
-    names.sort_unstable();
-    names.truncate(names.len().saturating_sub(keep.into()));
-    names
 }
 
 /// When a backup of this name was begun, milliseconds since 1970.
@@ -173,57 +202,29 @@ fn began_ms(name: &str) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use jiff::Timestamp;
-
+    use super::super::manifest::millis;
     use super::*;
 
-    fn backup(name: &str, state: &str) -> v1::Backup {
-        v1::Backup { name: name.into(), state: state.into(), cluster_id: "7".into(), ..v1::Backup::default() }
-    }
-
     fn ms(text: &str) -> u64 {
-        text.parse::<Timestamp>().expect("a time").as_millisecond().try_into().expect("after 1970")
+        millis(text).expect("a time")
     }
 
     #[test]
-    fn a_backup_is_due_once_for_each_time_of_the_schedule_and_at_once_if_there_is_none() {
+    fn a_backup_is_due_once_for_each_time_of_the_schedule() {
+        let schedule = Schedule::parse("0 2 * * *", "UTC").expect("a schedule");
+        let (now, last) = (ms("2026-12-20T02:00:30Z"), Some(ms("2026-12-19T02:00:01Z")));
+        assert_eq!(due(&schedule, last, &[], now), ms("2026-12-20T02:00:00Z"));
+        let begun = ["20261220T020005Z-0123abcd".to_owned()];
+        assert_eq!(due(&schedule, last, &begun, now), ms("2026-12-21T02:00:00Z"), "somebody is making it");
+        let later = now + LIMIT.as_millis() as u64;
+        assert_eq!(due(&schedule, last, &begun, later), ms("2026-12-20T02:00:00Z"), "it was interrupted");
+    }
+
+    #[test]
+    fn without_a_usable_backup_one_is_due_at_once_or_minutes_after_an_interrupted_one() {
         let schedule = Schedule::parse("0 2 * * *", "UTC").expect("a schedule");
         let now = ms("2026-12-20T02:00:30Z");
-        assert_eq!(due(&schedule, &[], "7", now), now);
-        let last = backup("20261219T020001Z-0123abcd", "complete");
-        assert_eq!(due(&schedule, std::slice::from_ref(&last), "7", now), ms("2026-12-20T02:00:00Z"));
-        let begun = backup("20261220T020005Z-0123abcd", "incomplete");
-        let both = [begun, last.clone()];
-        assert_eq!(due(&schedule, &both, "7", now), ms("2026-12-21T02:00:00Z"), "somebody is making it");
-        assert_eq!(
-            due(&schedule, &both, "7", now + LIMIT.as_millis() as u64),
-            ms("2026-12-20T02:00:00Z"),
-            "it was broken off"
-        );
-        let damaged = [backup("20261220T020005Z-0123abcd", "damaged"), last];
-        assert_eq!(due(&schedule, &damaged, "7", now), ms("2026-12-20T02:00:00Z"));
-    }
-
-    #[test]
-    fn a_backup_of_another_cluster_in_the_same_place_is_none_of_this_one() {
-        let schedule = Schedule::parse("0 2 * * *", "UTC").expect("a schedule");
-        let now = ms("2026-12-20T02:00:30Z");
-        let both = [backup("20261219T020001Z-0123abcd", "complete"), backup("20261220T020005Z-0123abcd", "complete")];
-        assert_eq!(due(&schedule, &both, "7", now), ms("2026-12-21T02:00:00Z"));
-        assert_eq!(due(&schedule, &both, "8", now), now);
-    }
-
-    #[test]
-    fn only_complete_backups_of_the_own_cluster_are_deleted_the_oldest_first() {
-        let other = v1::Backup { cluster_id: "8".into(), ..backup("20261201T020000Z-00000000", "complete") };
-        let backups = [
-            backup("20261204T020000Z-00000000", "complete"),
-            backup("20261203T020000Z-00000000", "complete"),
-            backup("20261202T020000Z-00000000", "complete"),
-            backup("20261201T020000Z-11111111", "incomplete"),
-            other,
-        ];
-        assert_eq!(outdated(&backups, "7", 2), ["20261202T020000Z-00000000"]);
-        assert!(outdated(&backups, "7", 3).is_empty());
+        assert_eq!(due(&schedule, None, &[], now), now);
+        assert_eq!(due(&schedule, None, &["20261220T020005Z-0123abcd".to_owned()], now), ms("2026-12-20T02:05:05Z"));
     }
 }

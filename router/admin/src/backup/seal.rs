@@ -5,7 +5,7 @@
 
 use aes_gcm::aead::{Aead, Generate, KeyInit, Payload};
 use aes_gcm::{Aes256Gcm, Key, Nonce};
-use dnc_keyring::Keyring;
+use dnc_keyring::{KeyName, Keyring};
 use zeroize::Zeroizing;
 
 /// What a sealed file begins with.
@@ -15,6 +15,14 @@ const PIECE: usize = 64 << 10;
 const TAG: usize = 16;
 /// The beginning: the name of the router's key, the nonce, and the file's key.
 const HEAD: usize = MAGIC.len() + 4 + 12 + 32 + TAG;
+
+/// The bytes up to the end of the key's name.
+pub const NAMED: usize = MAGIC.len() + 4;
+
+/// The name of the key that a file is encrypted with, from its first bytes; `None` if it is not encrypted.
+pub fn key_name(start: &[u8]) -> Option<String> {
+    Some(KeyName(*start.strip_prefix(MAGIC.as_slice())?.first_chunk()?).to_string())
+}
 
 /// Seals a file as it is written.
 pub struct Sealer {

@@ -19,11 +19,12 @@ use prost::bytes::Bytes;
 use sha2::{Digest, Sha256};
 use tokio::time::timeout;
 
+use super::change_log::HEAD;
 use super::error::Error;
 use super::manifest::{self, File, Manifest, is_backup_name};
 use super::progress::Progress;
 use super::schedule::BackupOptions;
-use super::seal::{Opener, Sealer};
+use super::seal::{self, Opener, Sealer};
 
 /// Bytes that are written, or read, at a time.
 const PIECE: usize = 1 << 20;
@@ -31,6 +32,8 @@ const PIECE: usize = 1 << 20;
 const PART: usize = 32 << 20;
 /// Most backups that one place may hold.
 const MAX_BACKUPS: usize = 10_000;
+/// The most files that are listed in one directory.
+const MAX_FILES: usize = 2_000_000;
 /// Files that are being written are in this folder of the place.
 const WRITING: &str = ".writing";
 /// What a folder has that its owner alone can use.
@@ -41,6 +44,7 @@ const ABANDONED: Duration = super::LIMIT;
 const IDLE: Duration = Duration::from_secs(120);
 
 /// A place of backups.
+#[derive(Clone)]
 pub struct Store {
     operator: Operator,
     /// The folder that it is, if it is one.
@@ -58,15 +62,18 @@ pub struct Sink {
     bytes: u64,
 }
 
-/// A file being read, compared with what the manifest says of it when it ends.
-pub struct Source<'a> {
+/// A file being read. One of a backup is compared with the manifest when it ends.
+pub struct Source {
     stream: BufferStream,
     waiting: Buffer,
-    file: &'a File,
+    name: String,
+    /// The SHA-256 that the manifest lists.
+    expected: Option<String>,
     hash: Sha256,
-    bytes: u64,
     /// If what it holds is sealed, and is wanted.
     opener: Option<Opener>,
+    /// The keys and the path, until the first bytes show whether it is sealed.
+    undecided: Option<(Keyring, String)>,
     has_ended: bool,
 }
 
@@ -117,6 +124,11 @@ impl Store {
         Ok(Self { keys, ..self })
     }
 
+    /// Whether this is a directory, which must be opened again to notice that its disk is not mounted.
+    pub fn is_directory(&self) -> bool {
+        self.folder.is_some()
+    }
+
     /// The name of the key that files are sealed with; empty if they are not.
     pub fn sealing(&self) -> String {
         self.keys.first().map_or_else(String::new, |key| key.to_string())
@@ -162,19 +174,55 @@ impl Store {
         }
     }
 
-    /// A backup's manifest as it is stored, if there is one.
-    pub async fn manifest(&self, backup: &str) -> Result<Option<Vec<u8>>, Error> {
-        let path = format!("{backup}/{}", manifest::MANIFEST);
-        let size = match self.operator.stat(&path).await {
-            Ok(found) => found.content_length(),
-            Err(why) if why.kind() == ErrorKind::NotFound => return Ok(None),
-            Err(why) => return Err(failed("read", &path, &why)),
-        };
+    /// The names of the files in a directory, sorted.
+    pub async fn files(&self, directory: &str) -> Result<Vec<String>, Error> {
+        let failed = |why| failed("list", directory, &why);
+        let listing = self.operator.lister_options(&format!("{directory}/"), ListOptions::default()).await;
+        let (mut entries, mut names) = (listing.map_err(failed)?, Vec::new());
+        while let Some(entry) = entries.try_next().await.map_err(failed)? {
+            if names.len() == MAX_FILES {
+                let why = format!("it contains more than {MAX_FILES} files");
+                return Err(Error::Store { doing: "list", file: directory.into(), why });
+            }
+            names.extend(entry.metadata().is_file().then(|| entry.name().to_owned()));
+        }
+        names.sort_unstable();
+        Ok(names)
+    }
+
+    /// The size of a file, if it exists.
+    pub async fn size(&self, path: &str) -> Result<Option<u64>, Error> {
+        match self.operator.stat(path).await {
+            Ok(found) => Ok(Some(found.content_length())),
+            Err(why) if why.kind() == ErrorKind::NotFound => Ok(None),
+            Err(why) => Err(failed("read", path, &why)),
+        }
+    }
+
+    /// A small file that is never encrypted, such as a manifest, if it exists.
+    pub async fn plain(&self, directory: &str, file: &str) -> Result<Option<Vec<u8>>, Error> {
+        let path = format!("{directory}/{file}");
+        let Some(size) = self.size(&path).await? else { return Ok(None) };
         if size > manifest::MAX_BYTES as u64 {
-            return Err(Error::damaged(manifest::MANIFEST, "it exceeds the maximum size of a manifest"));
+            return Err(Error::damaged(file, "it exceeds the maximum size of a manifest"));
         }
         let read = self.operator.read(&path).await.map_err(|why| failed("read", &path, &why))?;
         Ok(Some(read.to_vec()))
+    }
+
+    /// Writes a whole file, durably.
+    pub async fn put(&self, directory: &str, file: &str, bytes: &[u8]) -> Result<(), Error> {
+        let (mut sink, progress) = (self.create(directory, file).await?, Progress::unheard());
+        for piece in bytes.chunks(PIECE) {
+            sink.write(piece, &progress).await?;
+        }
+        sink.finish(&progress).await?;
+        self.settle(directory).await
+    }
+
+    /// Deletes a file.
+    pub async fn delete(&self, directory: &str, file: &str) -> Result<(), Error> {
+        self.operator.delete(&format!("{directory}/{file}")).await.map_err(|why| failed("delete", file, &why))
     }
 
     /// Begins a backup. Of a folder only the router's user can read it: there are phone numbers in it.
@@ -216,7 +264,7 @@ impl Store {
         let options = WriteOptions { chunk: Some(PART), ..WriteOptions::default() };
         let writer = self.operator.writer_options(&path, options).await.map_err(|why| failed("write", &path, &why))?;
         // Whoever looks for a backup reads its manifest, with or without keys.
-        let sealer = if file == manifest::MANIFEST { None } else { Sealer::begin(&self.keys, &path) };
+        let sealer = if [manifest::MANIFEST, HEAD].contains(&file) { None } else { Sealer::begin(&self.keys, &path) };
         let (sealer, buffer) = sealer.map_or_else(Default::default, |(sealer, head)| (Some(sealer), head));
         let mut sink = Sink { writer, sealer, path, buffer: Vec::with_capacity(PIECE), hash: Sha256::new(), bytes: 0 };
         if !buffer.is_empty() {
@@ -239,7 +287,7 @@ impl Store {
     }
 
     /// Reads what a file of a backup holds.
-    pub async fn read<'a>(&self, backup: &Manifest, file: &'a File) -> Result<Source<'a>, Error> {
+    pub async fn read(&self, backup: &Manifest, file: &File) -> Result<Source, Error> {
         self.check_key(backup)?;
         let source = self.stored(&backup.name, file).await?;
         let path = || format!("{}/{}", backup.name, file.name);
@@ -248,19 +296,32 @@ impl Store {
     }
 
     /// Reads a file of a backup as it is stored.
-    pub async fn stored<'a>(&self, backup: &str, file: &'a File) -> Result<Source<'a>, Error> {
-        let path = format!("{backup}/{}", file.name);
-        let options = ReaderOptions { chunk: Some(4 * PIECE), ..ReaderOptions::default() };
-        let opened = self.operator.reader_options(&path, options).await.map_err(|why| unreadable(&file.name, &why))?;
-        // Not more than there should be; that there is more is found by its size.
-        let size = self.operator.stat(&path).await.map_err(|why| unreadable(&file.name, &why))?.content_length();
+    pub async fn stored(&self, backup: &str, file: &File) -> Result<Source, Error> {
+        let (source, size) = self.source(backup, &file.name).await?;
         if size != file.bytes {
             let why = format!("it has {size} bytes, but the manifest lists {}", file.bytes);
             return Err(Error::damaged(&file.name, why));
         }
-        let stream = opened.into_stream(0..size).await.map_err(|why| unreadable(&file.name, &why))?;
-        let (waiting, hash) = (Buffer::new(), Sha256::new());
-        Ok(Source { stream, waiting, file, hash, bytes: 0, opener: None, has_ended: false })
+        Ok(Source { expected: Some(file.sha256.clone()), ..source })
+    }
+
+    /// Reads a file that no manifest lists, and decrypts it if it is encrypted. The caller verifies its content.
+    pub async fn read_unlisted(&self, directory: &str, file: &str) -> Result<Source, Error> {
+        let undecided = Some((self.keys.clone(), format!("{directory}/{file}")));
+        Ok(Source { undecided, ..self.source(directory, file).await?.0 })
+    }
+
+    async fn source(&self, directory: &str, file: &str) -> Result<(Source, u64), Error> {
+        let path = format!("{directory}/{file}");
+        let options = ReaderOptions { chunk: Some(4 * PIECE), ..ReaderOptions::default() };
+        let opened = self.operator.reader_options(&path, options).await.map_err(|why| unreadable(file, &why))?;
+        let size = self.operator.stat(&path).await.map_err(|why| unreadable(file, &why))?.content_length();
+        let stream = opened.into_stream(0..size).await.map_err(|why| unreadable(file, &why))?;
+        let (waiting, name, hash) = (Buffer::new(), file.to_owned(), Sha256::new());
+        Ok((
+            Source { stream, waiting, name, expected: None, hash, opener: None, undecided: None, has_ended: false },
+            size,
+        ))
     }
 }
 
@@ -337,7 +398,7 @@ impl Sink {
     }
 
     /// Deletes what there is of a file that cannot be written: on a full disk it would keep the room that the next try needs.
-    async fn or_nothing<T>(&mut self, done: Result<T, Error>) -> Result<T, Error> {
+    pub async fn or_nothing<T>(&mut self, done: Result<T, Error>) -> Result<T, Error> {
         if done.is_err()
             && let Err(error) = within(&self.path, self.writer.abort()).await
         {
@@ -366,19 +427,27 @@ impl Sink {
 
 // === impl Source ===
 
-impl Source<'_> {
+impl Source {
+    /// The file's name.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
     /// The next bytes. At the end, an error unless they were those that were written.
     pub async fn next(&mut self) -> Result<Option<Bytes>, Error> {
-        let file = self.file;
-        let damaged = |_| Error::damaged(&file.name, "it cannot be decrypted with the key that it was encrypted with");
         while !self.has_ended {
-            let stored = self.next_stored().await?;
+            let mut stored = self.next_stored().await?;
+            if let Some((keys, path)) = self.undecided.take() {
+                stored = self.detect_sealing(stored, keys, path).await?;
+            }
             self.has_ended = stored.is_none();
             let opened = match (&mut self.opener, stored) {
                 (None, stored) => return Ok(stored),
-                (Some(opener), Some(stored)) => opener.open(&stored).map_err(damaged)?,
-                (opener, None) => opener.take().map_or(Ok(Vec::new()), Opener::finish).map_err(damaged)?,
+                (Some(opener), Some(stored)) => opener.open(&stored),
+                (opener, None) => opener.take().map_or(Ok(Vec::new()), Opener::finish),
             };
+            let why = "it cannot be decrypted with the key that it was encrypted with";
+            let opened = opened.map_err(|_| Error::damaged(&self.name, why))?;
             if !opened.is_empty() {
                 return Ok(Some(opened.into()));
             }
@@ -386,23 +455,57 @@ impl Source<'_> {
         Ok(None)
     }
 
+    /// The whole content, which must not exceed `limit` bytes.
+    pub async fn all(mut self, limit: usize) -> Result<Vec<u8>, Error> {
+        let mut all = Vec::new();
+        while let Some(piece) = self.next().await? {
+            all.extend_from_slice(&piece);
+            if all.len() > limit {
+                return Err(Error::damaged(&self.name, "it exceeds the maximum size of such a file"));
+            }
+        }
+        Ok(all)
+    }
+
+    /// Reads enough to see whether the file is encrypted, and returns all that was read.
+    async fn detect_sealing(
+        &mut self,
+        first: Option<Bytes>,
+        keys: Keyring,
+        path: String,
+    ) -> Result<Option<Bytes>, Error> {
+        let Some(mut start) = first else { return Ok(None) };
+        while start.len() < seal::NAMED
+            && let Some(more) = self.next_stored().await?
+        {
+            start = [start, more].concat().into();
+        }
+        if let Some(key) = seal::key_name(&start) {
+            if !keys.has(&key) {
+                return Err(Error::NoKey(key));
+            }
+            self.opener = Some(Opener::new(keys, path));
+        }
+        Ok(Some(start))
+    }
+
     async fn next_stored(&mut self) -> Result<Option<Bytes>, Error> {
         loop {
             if let Some(piece) = Iterator::next(&mut self.waiting) {
-                self.hash.update(&piece);
-                self.bytes += piece.len() as u64;
+                if self.expected.is_some() {
+                    self.hash.update(&piece);
+                }
                 return Ok(Some(piece));
             }
             let next = timeout(IDLE, self.stream.next()).await;
-            match next.map_err(|_| too_slow(&self.file.name))? {
+            match next.map_err(|_| too_slow(&self.name))? {
                 Some(Ok(pieces)) => self.waiting = pieces,
-                Some(Err(why)) => return Err(unreadable(&self.file.name, &why)),
+                Some(Err(why)) => return Err(unreadable(&self.name, &why)),
                 None => break,
             }
         }
-        let found = hex(&std::mem::take(&mut self.hash).finalize());
-        if self.bytes != self.file.bytes || found != self.file.sha256 {
-            return Err(Error::damaged(&self.file.name, "its SHA-256 does not match the manifest"));
+        if self.expected.take().is_some_and(|expected| expected != hex(&self.hash.clone().finalize())) {
+            return Err(Error::damaged(&self.name, "its SHA-256 does not match the manifest"));
         }
         Ok(None)
     }

@@ -1,8 +1,11 @@
 //! Backups listed, and compared with their checksums.
 
+use std::collections::BTreeSet;
+
 use dnc_core::failure::Invalid;
 use dnc_proto::v1;
 
+use super::change_log::ChangeLog;
 use super::error::Error;
 use super::manifest::{BadManifest, MANIFEST, Manifest, is_backup_name};
 use super::progress::Progress;
@@ -28,7 +31,35 @@ pub async fn list(store: &Store) -> Result<v1::BackupList, Error> {
             Err(why) => return Err(why),
         });
     }
-    Ok(v1::BackupList { backups })
+    let clusters: BTreeSet<&String> =
+        backups.iter().map(|backup| &backup.cluster_id).filter(|id| !id.is_empty()).collect();
+    let mut change_logs = Vec::new();
+    for cluster_id in clusters {
+        change_logs.extend(ChangeLog::new(store, cluster_id).head().await?.map(|head| v1::ChangeLog {
+            cluster_id: cluster_id.clone(),
+            complete_through: dnc_clock::time(head.recovery_point_ms()),
+        }));
+    }
+    Ok(v1::BackupList { backups, change_logs })
+}
+
+/// The manifests of all complete backups, newest first.
+pub async fn complete(store: &Store) -> Result<Vec<Manifest>, Error> {
+    Ok(survey(store).await?.0)
+}
+
+/// The same, and the names of the incomplete backups.
+pub async fn survey(store: &Store) -> Result<(Vec<Manifest>, Vec<String>), Error> {
+    let (mut complete, mut incomplete) = (Vec::new(), Vec::new());
+    for name in store.names().await? {
+        match manifest(store, &name).await {
+            Ok(manifest) => complete.push(manifest),
+            Err(Error::Incomplete(_)) => incomplete.push(name),
+            Err(Error::Unknown(_) | Error::Damaged { .. } | Error::Format(_) | Error::Newer { .. }) => {}
+            Err(why) => return Err(why),
+        }
+    }
+    Ok((complete, incomplete))
 }
 
 /// A backup's manifest, if it is complete.
@@ -37,7 +68,7 @@ pub async fn manifest(store: &Store, name: &str) -> Result<Manifest, Error> {
         let why = "must be a backup name: a time and 8 hexadecimal digits, such as 20261121T155000Z-0123abcd";
         return Err(Invalid::new("name", why).into());
     }
-    match store.manifest(name).await? {
+    match store.plain(name, MANIFEST).await? {
         Some(bytes) => Manifest::decode(name, &bytes).map_err(|why| match why {
             BadManifest::Format(format) => Error::Format(format),
             BadManifest::Newer { software, level } => Error::Newer { software, level },

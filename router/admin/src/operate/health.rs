@@ -3,7 +3,7 @@
 //! Healthy means that every replica that the catalog wants answers with the versions that checks are judged by, and
 //! that every shard has a leader. What is merely to do (a node that was drained, one that holds nothing) is a notice.
 
-use dnc_core::catalog::{Duty, Node, Repair};
+use dnc_core::catalog::{Clue, Duty, Node, Repair};
 use dnc_core::ids::{NodeId, ShardId};
 
 use super::snapshot::{ClusterSnapshot, Shard, State};
@@ -40,6 +40,7 @@ pub fn problems(picture: &ClusterSnapshot) -> Vec<Problem> {
     }
     let mut problems: Vec<Problem> = shards_at_a_loss(picture);
     problems.extend(being_restored(picture));
+    problems.extend(awaited(picture));
     problems.extend(unconfirmed(picture));
     for node in picture.catalog.nodes.values() {
         problems.extend(of_node(picture, node));
@@ -80,32 +81,62 @@ fn not_placed(picture: &ClusterSnapshot) -> Problem {
     Problem { severity: Severity::Down, what, advice }
 }
 
+/// The router that was asked has not finished starting.
+pub fn router_not_ready() -> Problem {
+    Problem {
+        severity: Severity::Down,
+        what: "this router is not ready: it may return UNKNOWN and reject imports".into(),
+        advice: "wait a few seconds; if this persists, its log says why".into(),
+    }
+}
+
 /// A cluster that a backup is being restored into, by somebody or by nobody any more.
 fn being_restored(picture: &ClusterSnapshot) -> Option<Problem> {
-    let backup = picture.catalog.restoring.as_ref()?.backup;
+    picture.catalog.restoring.as_ref()?;
+    Some(Problem {
+        severity: Severity::Down,
+        what: "a backup is being restored: until the restore finishes, no check returns CLEAR and other changes are \
+            rejected"
+            .into(),
+        advice: "wait for the restore; if it was interrupted, run the same command again: dnc backup restore".into(),
+    })
+}
+
+/// A new cluster that takes the place of another one.
+fn awaited(picture: &ClusterSnapshot) -> Option<Problem> {
+    let (other, clue) =
+        picture.catalog.predecessors.awaited.first_key_value().filter(|_| picture.catalog.restoring.is_none())?;
+    let sign = match clue {
+        Clue::Archive => "the audit archive belongs to",
+        Clue::ExpectedId => "a router's expected_cluster_id names",
+    };
     Some(Problem {
         severity: Severity::Down,
         what: format!(
-            "backup {backup} is being restored: until the restore finishes, no check returns CLEAR and other \
-             changes are rejected"
+            "{sign} cluster {other:032x}, whose opt-outs are missing here: unlisted numbers are UNKNOWN, and no backups \
+             are made"
         ),
-        advice: "wait for the restore; if it was interrupted, restore the same backup again: dnc backup restore".into(),
+        advice:
+            "restore it: dnc backup restore LOCATION --latest; or, if this cluster does not need its data: dnc backup \
+            start-fresh"
+                .into(),
     })
 }
 
 /// A cluster that was restored from a backup, to which nobody has brought yet what came after.
 fn unconfirmed(picture: &ClusterSnapshot) -> Option<Problem> {
     let restored = picture.catalog.restored.as_ref().filter(|restored| restored.unconfirmed)?;
+    let since = restored.details.as_ref().map_or("the backup".into(), |it| dnc_clock::time(it.complete_through_ms));
     Some(Problem {
         severity: Severity::Down,
         what: format!(
             "the cluster was restored from backup {}, and later opt-outs may be missing: unlisted numbers are UNKNOWN",
-            restored.backup
+            restored.backup_id()
         ),
-        advice:
-            "re-enter the opt-outs, revocations, list changes, rules, settings and legal holds since the backup (see \
-            docs/backup.md), then run: dnc backup confirm"
-                .into(),
+        advice: format!(
+            "re-enter the opt-outs, revocations, list changes, rules, settings and legal holds since {since} (see \
+             docs/backup.md), then run: dnc backup confirm"
+        ),
     })
 }
 
@@ -417,6 +448,7 @@ mod tests {
             next: NextIds::default(),
             at_ms: 7,
             unconfirmed,
+            details: None,
         };
         catalog.restored = Some(restored(true));
         let (healthy, _, problems) = found(&catalog, &Stand::of(&catalog));

@@ -46,6 +46,8 @@ use crate::telemetry;
 
 /// Time for the nodes to say how they stand.
 const ASK: Duration = Duration::from_secs(2);
+/// How long a status is reused.
+const RECENT: Duration = Duration::from_secs(2);
 /// Time between updates of the zone metrics.
 const ZONE_METRICS: Duration = Duration::from_secs(30);
 
@@ -53,7 +55,10 @@ const ZONE_METRICS: Duration = Duration::from_secs(30);
 #[derive(Clone)]
 pub struct Operators {
     cluster: SharedCluster,
+    recent: Arc<tokio::sync::Mutex<Option<TimedStatus>>>,
 }
+
+type TimedStatus = (Instant, Arc<v1::ClusterStatus>);
 
 /// Why something is not shown, or was not done.
 #[derive(Debug, thiserror::Error)]
@@ -139,11 +144,11 @@ impl NodeReports {
 impl Operators {
     /// The operators of this cluster.
     pub fn new(cluster: SharedCluster) -> Self {
-        Self { cluster }
+        Self { cluster, recent: Arc::default() }
     }
 
     /// Whether all is well, and all that fits on a screen.
-    pub async fn status(&self) -> v1::ClusterStatus {
+    pub async fn status(&self, is_router_ready: bool) -> v1::ClusterStatus {
         let (asked, voters) = tokio::join!(self.ask(), self.cluster.voters());
         let members = upgrade::members(&asked.known.catalog, &voters, &asked.nodes);
         let mut others = voters::problems(&voters);
@@ -152,11 +157,26 @@ impl Operators {
             voters.as_ref().ok(),
         ));
         others.extend(clocks::jump(&asked.known.catalog, now_ms()));
+        others.extend((!is_router_ready && can_answer(&asked.known.catalog)).then(health::router_not_ready));
+        let cluster_id =
+            asked.known.catalog.founding.as_ref().map(|it| format!("{:032x}", it.cluster)).unwrap_or_default();
         let snapshot = asked.picture();
         let zones = Zones::of(&snapshot, voters.as_ref().ok());
         others.extend(zones.iter().flat_map(Zones::problems));
         let zone_tolerance = zones.as_ref().map(Zones::tolerance);
-        v1::ClusterStatus { members, zone_tolerance, ..overview::status(&snapshot, others, now_ms()) }
+        v1::ClusterStatus { members, zone_tolerance, cluster_id, ..overview::status(&snapshot, others, now_ms()) }
+    }
+
+    /// The status, up to a few seconds old, for callers who must not be able to keep all nodes busy.
+    pub async fn recent_status(&self, is_router_ready: bool) -> Arc<v1::ClusterStatus> {
+        let mut recent = self.recent.lock().await;
+        match recent.as_ref().filter(|(at, _)| at.elapsed() < RECENT) {
+            Some((_, status)) => Arc::clone(status),
+            None => {
+                let status = Arc::new(self.status(is_router_ready).await);
+                Arc::clone(&recent.insert((Instant::now(), status)).1)
+            }
+        }
     }
 
     /// Keeps the zone metrics current until it is stopped.
@@ -164,7 +184,7 @@ impl Operators {
         let measuring = async {
             loop {
                 sleep(ZONE_METRICS).await;
-                telemetry::zones(self.status().await.zone_tolerance.as_ref());
+                telemetry::zones(self.status(true).await.zone_tolerance.as_ref());
             }
         };
         let _: Option<()> = stop.run_until_cancelled(measuring).await;

@@ -186,7 +186,7 @@ async fn bad_ids_are_refused_by_field() {
 #[tokio::test]
 async fn a_router_that_does_not_know_the_cluster_shows_so_and_does_nothing() {
     let operators = Operators::new(Fake::empty().into());
-    let status = operators.status().await;
+    let status = operators.status(true).await;
     assert!(!status.healthy && status.problems[0].severity == "down");
     assert!(matches!(operators.apply(v1::ApplyPlanRequest::default()).await, Err(Error::NotReady)));
 }

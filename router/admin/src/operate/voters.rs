@@ -185,7 +185,7 @@ mod tests {
     }
 
     async fn said(operators: &Operators) -> Vec<String> {
-        let problems = operators.status().await.problems;
+        let problems = operators.status(true).await.problems;
         problems.into_iter().filter(|problem| problem.what.contains("meta")).map(|problem| problem.advice).collect()
     }
 
@@ -232,7 +232,7 @@ mod tests {
         use VoterState::{New, Outside, Votes};
         let (fake, operators) = operators([Votes, Votes, Votes, New]);
         assert_eq!(said(&operators).await, ["add it: dnc cluster add-voter 4"]);
-        let status = operators.status().await;
+        let status = operators.status(true).await;
         assert!(status.problems.iter().any(|problem| problem.severity == "notice" && problem.what.contains("voter 4")));
         assert!(status.members.iter().all(|member| member.id != Some(4) || member.role != "voter"));
         for _ in 0..2 {

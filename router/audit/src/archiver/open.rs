@@ -1,9 +1,9 @@
 //! Finds the log that the cluster records into, or opens it; and makes sure that the archive has all that was decided.
 
-use dnc_cluster::can_answer;
 use dnc_cluster::decide::{self, ChangeError};
+use dnc_cluster::{can_answer, predecessor};
 use dnc_core::audit;
-use dnc_core::catalog::{Change, Refusal};
+use dnc_core::catalog::{Change, Clue, Refusal};
 use dnc_proof::checkpoint::Checkpoint;
 use dnc_proof::entry::{Entry, Statement};
 use dnc_proof::merkle::{self, Tree};
@@ -30,6 +30,11 @@ pub struct Opened {
 // === impl Archiver ===
 
 impl Archiver {
+    /// The ID of the cluster that owns the archive.
+    pub async fn owner(&self) -> Result<Option<String>, Error> {
+        Ok(self.archive.place.read(OWNER).await?.map(|id| String::from_utf8_lossy(&id).trim().to_owned()))
+    }
+
     /// The open log, if this router's archive is that log's. If none is open, it is opened with this archive.
     pub(super) async fn open(&self) -> Result<Opened, Error> {
         let known = self.cluster.known();
@@ -39,7 +44,13 @@ impl Archiver {
             return Err(ChangeError::Refused(Refusal::LevelTooLow { now: catalog.level, needed: audit::LEVEL }).into());
         }
         let (place, cluster) = (&self.archive.place, format!("{:032x}", founding.cluster));
-        let owner = place.read(OWNER).await?.map(|id| String::from_utf8_lossy(&id).trim().to_owned());
+        let owner = self.owner().await?;
+        // Before a take-over, which removes the only sign of the other cluster.
+        if let Some(other) = owner.as_deref().and_then(|id| u128::from_str_radix(id, 16).ok())
+            && catalog.audit.log.is_none()
+        {
+            predecessor::report(&self.cluster, other, Clue::Archive).await?;
+        }
         let signing = self.archive.keys.signing().await?;
         if let Some(other) = owner.as_ref().filter(|owner| **owner != cluster)
             && (*other != self.take_over || catalog.audit.log.is_some())

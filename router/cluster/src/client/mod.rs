@@ -11,6 +11,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use dnc_read::route::ShardClient;
+use tokio_util::sync::CancellationToken;
 
 pub use self::barrier::BarrierError;
 use self::barrier::Barriers;
@@ -23,11 +24,20 @@ pub use self::write::WriteError;
 pub struct ClusterClient {
     shards: ShardClient,
     barriers: Arc<Barriers>,
+    /// Cancelled once the router has looked for a predecessor.
+    pub(crate) looked: Option<CancellationToken>,
+}
+
+impl ClusterClient {
+    /// Delays the changes that would prevent a restore, until the router has looked for a predecessor.
+    pub fn kept_empty_until(self, looked: CancellationToken) -> Self {
+        Self { looked: Some(looked), ..self }
+    }
 }
 
 impl From<ShardClient> for ClusterClient {
     fn from(shards: ShardClient) -> Self {
-        Self { shards, barriers: Arc::default() }
+        Self { shards, barriers: Arc::default(), looked: None }
     }
 }
 

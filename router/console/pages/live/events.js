@@ -11,6 +11,7 @@ const TYPES = [
   'number.suppressed',
   'number.released',
   'list.synced',
+  'list.expiring',
   'provider.status',
   'compliance.violation',
   'check.performed',

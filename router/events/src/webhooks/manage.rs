@@ -101,6 +101,21 @@ impl Webhooks {
         Ok(v1::ListWebhooksResponse { webhooks: webhooks.collect() })
     }
 
+    /// The webhooks of all tenants that are failing or paused.
+    pub async fn not_delivering(&self) -> Vec<(TenantId, v1::Webhook)> {
+        let known = self.cluster.known();
+        let tenants = || known.catalog.tenants.values().filter(|tenant| !tenant.webhooks.is_empty());
+        let deliveries = if tenants().next().is_some() { self.deliveries().await } else { None };
+        let deliveries = deliveries.as_ref();
+        let all = tenants().flat_map(|tenant| {
+            tenant
+                .webhooks
+                .iter()
+                .map(move |(name, one)| (tenant.id, show(&tenant.name, name, one.clone(), deliveries)))
+        });
+        all.filter(|(_, webhook)| matches!(webhook.state.as_str(), "failing" | "paused")).collect()
+    }
+
     /// Changes one.
     pub async fn update(&self, tenant: TenantId, asked: v1::UpdateWebhookRequest) -> Result<v1::CreatedWebhook, Error> {
         let mut webhook = self.find(tenant, &asked.name).await?;

@@ -78,7 +78,7 @@ pub fn unconfirmed(registry: &str, areas: &BTreeSet<Area>) -> Option<String> {
 }
 
 /// Some areas, countries and states by their names; many are only counted.
-fn named(areas: &[Area]) -> String {
+pub fn named(areas: &[Area]) -> String {
     let words = in_words(&areas.iter().copied().collect());
     let first = words[..words.len().min(NAMED)].join(", ");
     match words.len().saturating_sub(NAMED) {

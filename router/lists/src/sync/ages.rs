@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use dnc_clock::today;
-use dnc_cluster::SharedCluster;
-use dnc_core::catalog::Catalog;
-use dnc_core::registry::Coverage;
+use dnc_clock::{now_ms, today};
+use dnc_cluster::{SharedCluster, decide};
+use dnc_core::catalog::{Catalog, Change};
+use dnc_core::registry::{Coverage, ExpiryNotice};
+use dnc_core::release::TENANT_ISOLATION;
 use jiff::civil::Date;
-use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
@@ -18,6 +18,8 @@ use crate::telemetry;
 const PAUSE: Duration = Duration::from_secs(60);
 /// Days before a list becomes too old from which on there are warnings.
 const WARN_DAYS: i64 = 5;
+/// Days before a list expires from which there are events and findings.
+pub const NOTICE_DAYS: i64 = 7;
 
 /// How old the oldest part of a registry's active version is.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,12 +52,26 @@ pub fn ages(catalog: &Catalog, today: Date) -> Vec<Age> {
         .collect()
 }
 
+/// Announces a list that expires soon or has expired, unless that was done today.
+async fn announce(cluster: &SharedCluster, catalog: &Catalog, age: &Age, today: Date) {
+    let Some(registry) = catalog.registry_named(&age.registry).filter(|registry| registry.kind.ages()) else { return };
+    let Some(version) = registry.active.filter(|_| age.stale_in <= NOTICE_DAYS) else { return };
+    let notice = ExpiryNotice { version, days_left: age.stale_in, today, at_ms: now_ms(), revision: 0 };
+    if catalog.level >= TENANT_ISOLATION && cluster.knows_time() && !notice.repeats(registry.sync.expiry.as_ref()) {
+        let change = Change::NoteExpiry { registry: registry.id, notice };
+        if let Err(why) = decide::propose(cluster, &change, decide::deadline()).await {
+            warn!(%why, registry = registry.name, "failed to announce an expiring list; retrying");
+        }
+    }
+}
+
 /// Tells the ages every minute, and warns once a day, until `stop`.
 pub async fn keep_telling(cluster: SharedCluster, stop: CancellationToken) {
     let mut told: BTreeMap<String, Option<Date>> = BTreeMap::new();
     loop {
         let today = today();
-        let ages = ages(&cluster.known().catalog, today);
+        let known = cluster.known();
+        let ages = ages(&known.catalog, today);
         // A registry that is not consulted any more has no age.
         for gone in told.keys().filter(|name| ages.iter().all(|age| age.registry != **name)) {
             telemetry::list_age(gone, f64::NAN, f64::NAN);
@@ -64,6 +80,7 @@ pub async fn keep_telling(cluster: SharedCluster, stop: CancellationToken) {
         for age in ages {
             // Days are few, so the conversion is exact.
             telemetry::list_age(&age.registry, age.days as f64, age.stale_in as f64);
+            stop.run_until_cancelled(announce(&cluster, &known.catalog, &age, today)).await;
             let warned = told.entry(age.registry.clone()).or_default();
             if age.stale_in <= WARN_DAYS && *warned != Some(today) {
                 *warned = Some(today);
@@ -77,7 +94,7 @@ pub async fn keep_telling(cluster: SharedCluster, stop: CancellationToken) {
             }
         }
         tokio::select! {
-            () = sleep(PAUSE) => {}
+            _ = cluster.wait_for(PAUSE, |now| now.view_revision != known.catalog.view_revision) => {}
             () = stop.cancelled() => return,
         }
     }

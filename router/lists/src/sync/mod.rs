@@ -39,7 +39,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 use uuid::Uuid;
 
-pub use self::ages::keep_telling as tell_ages;
+pub use self::ages::{NOTICE_DAYS, ages, keep_telling as tell_ages};
 use self::due::DueAction;
 pub use self::error::Error;
 use self::lease::Lease;

@@ -133,6 +133,7 @@ impl Exemptions {
         if !can_answer(&known.catalog) {
             return Err(Error::NotReady);
         }
+        super::check_restored(&known.catalog).map_err(|_| Error::NotRestored)?;
         let item = |(position, (number, id, exemption))| Item { position, number, id, exemption };
         let items: Vec<Item<T>> = read.into_iter().flatten().enumerate().map(item).collect();
         let known_of = |item: &Item<T>| BulkItem::new(Outcome::Unknown, Some(item.id), Some(item.number));

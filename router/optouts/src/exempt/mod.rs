@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use dnc_clock as clock;
 use dnc_cluster::{QueryError, SharedCluster, WriteError, can_answer};
+use dnc_core::catalog::Catalog;
 use dnc_core::command::{ShardCommand, ShardRefusal, ShardReply};
 use dnc_core::exemption::{Exemption, Ground, UnknownGround};
 use dnc_core::failure::MAX_ID_BYTES;
@@ -81,6 +82,11 @@ pub enum Error {
     /// The catalog is not here yet.
     #[error("this router has not loaded the catalog yet; nothing was changed, so it is safe to retry")]
     NotReady,
+    /// The change could conflict with the backup's exemptions.
+    #[error(
+        "exemptions cannot be changed until the cluster is restored from its backup; nothing was changed, so retry later"
+    )]
+    NotRestored,
     /// A question that was not answered.
     #[error("{0}; try again")]
     Unanswered(#[from] QueryError),
@@ -97,7 +103,11 @@ impl Failure for Error {
             Error::Invalid(_) => Kind::Invalid,
             Error::Refused(ShardRefusal::WrongShard) | Error::Unexpected => Kind::Internal,
             Error::Refused(_) => Kind::Precondition,
-            Error::NotDone { .. } | Error::Unknown { .. } | Error::NotReady | Error::Unanswered(_) => Kind::Unavailable,
+            Error::NotDone { .. }
+            | Error::Unknown { .. }
+            | Error::NotReady
+            | Error::NotRestored
+            | Error::Unanswered(_) => Kind::Unavailable,
         }
     }
 
@@ -107,6 +117,11 @@ impl Failure for Error {
 }
 
 /// What an exemption is said to rest on.
+/// Before a restore, a grant would miss the backup's revocations, and a revocation would miss its grants.
+fn check_restored(catalog: &Catalog) -> Result<(), Error> {
+    if catalog.is_kept_empty() || catalog.restoring.is_some() { Err(Error::NotRestored) } else { Ok(()) }
+}
+
 fn ground(text: &str) -> Result<Ground, Invalid> {
     text.parse().map_err(|why: UnknownGround| Invalid::new("ground", why.to_string()))
 }
@@ -295,6 +310,7 @@ impl Exemptions {
         command: &ShardCommand,
         deadline: Instant,
     ) -> Result<ShardReply, Error> {
+        check_restored(&self.cluster.known().catalog)?;
         self.room.single();
         match self.cluster.write(shard, command, deadline).await {
             Ok(ShardReply::Refused(why)) => Err(Error::Refused(why)),

@@ -27,7 +27,7 @@ const LIST: &str = "the list contains only the number, and no other personal dat
 const RULE: &str = "a pattern that matches the number";
 const AUDIT: &str = "audit records of checks, changes and calls are evidence, kept under the tenant's retention \
     policy; `dnc audit erase` removes them";
-const BACKUP: &str = "existing backups keep the data until they are deleted; after a restore, erase again";
+const BACKUP: &str = "existing backups keep the data until they are deleted; a restore erases it again if the location has the change log";
 const DISK: &str = "deleted data stays on disk until the nodes next compact their logs and files";
 
 // === impl Suppressions ===

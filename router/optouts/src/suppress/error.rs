@@ -75,6 +75,9 @@ pub enum Error {
     /// The catalog is not here yet.
     #[error("this router has not loaded the catalog yet; nothing was changed, so it is safe to retry")]
     NotReady,
+    /// See [`crate::exempt::Error::NotRestored`].
+    #[error("{}", crate::exempt::Error::NotRestored)]
+    NotRestored,
     /// A question that was not answered.
     #[error("{0}; try again")]
     Unanswered(#[from] QueryError),
@@ -135,6 +138,7 @@ impl Failure for Error {
             | Error::Unknown { .. }
             | Error::Unconfirmed
             | Error::NotReady
+            | Error::NotRestored
             | Error::Unanswered(_)
             | Error::Stopped { .. }
             | Error::Cut(_) => Kind::Unavailable,

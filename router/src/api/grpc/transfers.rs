@@ -97,8 +97,8 @@ impl Call {
     }
 
     pub async fn restore_backup(&self, request: v1::RestoreBackupRequest) -> Result<Responses<v1::BackupEvent>> {
-        let (backups, v1::RestoreBackupRequest { place, name, confirm }) = (self.backups_at(&request.place)?, request);
-        Ok(backup_events(async move |progress| backups.restore(&place, &name, confirm, &progress).await))
+        let (backups, by) = (self.backups_at(&request.place)?, self.principal()?);
+        Ok(backup_events(async move |progress| backups.restore(&by, &request, &progress).await))
     }
 }
 

@@ -1,12 +1,46 @@
 //! Cluster administration and backups.
 
+use std::sync::Arc;
+
+use dnc_admin::findings::{self, Facts};
+use dnc_core::tenant::DEFAULT_TENANT_ID;
 use dnc_proto::v1;
 
 use super::{Call, Result};
 
 impl Call {
     pub async fn get_cluster_status(&self, _: v1::GetClusterStatusRequest) -> Result<v1::ClusterStatus> {
-        Ok(self.operators.status().await)
+        let status = self.operators.status(self.is_ready()).await;
+        let findings = self.findings(&status, false).await?.findings;
+        Ok(v1::ClusterStatus { findings, ..status })
+    }
+
+    pub async fn list_findings(&self, _: v1::ListFindingsRequest) -> Result<v1::Findings> {
+        let status = match self.principal()?.tenant {
+            None => Arc::new(self.operators.status(self.is_ready()).await),
+            Some(_) => self.operators.recent_status(self.is_ready()).await,
+        };
+        self.findings(&status, true).await
+    }
+
+    async fn findings(&self, status: &v1::ClusterStatus, with_problems: bool) -> Result<v1::Findings> {
+        let by = self.principal()?;
+        let audit = async {
+            // Until then the log is not open, which is no fault.
+            if by.tenant.is_none() && self.is_ready() { self.audit.status(DEFAULT_TENANT_ID).await.ok() } else { None }
+        };
+        let (audit, webhooks) = tokio::join!(audit, self.webhooks.not_delivering());
+        let facts = Facts {
+            catalog: &self.cluster.known().catalog,
+            problems: if with_problems { &status.problems } else { &[] },
+            members: &status.members,
+            audit: audit.as_ref(),
+            backup: &self.backups.status(),
+            webhooks: &webhooks,
+            today: dnc_clock::today(),
+            now_ms: dnc_clock::now_ms(),
+        };
+        Ok(findings::list(&facts, &by))
     }
 
     pub async fn confirm_clock(&self, request: v1::ConfirmClockRequest) -> Result<v1::ConfirmedClock> {
@@ -93,6 +127,10 @@ impl Call {
 
     pub async fn list_backups(&self, request: v1::ListBackupsRequest) -> Result<v1::BackupList> {
         Ok(self.backups_at(&request.place)?.list(&request.place).await?)
+    }
+
+    pub async fn start_fresh(&self, _: v1::StartFreshRequest) -> Result<v1::StartedFresh> {
+        Ok(self.backups.start_fresh().await?)
     }
 
     pub async fn confirm_restore(&self, _: v1::ConfirmRestoreRequest) -> Result<v1::RestoreConfirmed> {

@@ -82,7 +82,7 @@ pub async fn verify(call: Call, Body(asked): Body<v1::VerifyBackupRequest>) -> R
     untold(async move |progress: Progress| backups.verify(&asked.place, &asked.name, &progress).await).await
 }
 
-/// Restores a backup into a newly bootstrapped cluster.
+/// Restores a backup into a newly bootstrapped cluster, and optionally replays the change log.
 ///
 /// No check returns CLEAR until the restore is complete and you confirm that later opt-outs have been reapplied.
 #[utoipa::path(
@@ -102,8 +102,8 @@ pub async fn restore(
     Body(asked): Body<v1::RestoreBackupRequest>,
 ) -> Result<Json<v1::BackupResult>, Problem> {
     let backups = call.backups_at(&asked.place).map_err(parameter_problem)?;
-    untold(async move |progress: Progress| backups.restore(&asked.place, &asked.name, asked.confirm, &progress).await)
-        .await
+    let by = call.principal().map_err(parameter_problem)?;
+    untold(async move |progress: Progress| backups.restore(&by, &asked, &progress).await).await
 }
 
 /// Does it apart from the request, so that it ends in order when the caller leaves; nobody is told how far it is.

@@ -4,7 +4,6 @@ use axum::Extension;
 use axum::extract::State as Shared;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
-use dnc_cluster::can_answer;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -48,7 +47,7 @@ async fn ready(Shared(state): Shared<State>) -> Result<&'static str, Problem> {
     let known = state.cluster.known();
     match known.too_old {
         Some(too_old) => Err(Problem::too_old(too_old)),
-        None if can_answer(&known.catalog) && state.cluster.knows_time() && state.audit.is_ready() => Ok("ready\n"),
+        None if state.is_ready() => Ok("ready\n"),
         None => Err(Problem::not_ready()),
     }
 }

@@ -142,9 +142,9 @@ async fn keeps_what_it_is_given(to_write: &Store, to_read: &Store) -> File {
     let empty = write(to_write, "removed.jsonl", b"").await;
     assert!(read_all(to_read, &file).await.expect("whole") == long);
     assert_eq!(read_all(to_read, &empty).await.expect("whole"), b"");
-    assert_eq!(to_read.manifest(BACKUP).await.expect("looked"), None);
+    assert_eq!(to_read.plain(BACKUP, manifest::MANIFEST).await.expect("looked"), None);
     write(to_write, manifest::MANIFEST, b"{}").await;
-    assert_eq!(to_read.manifest(BACKUP).await.expect("looked").as_deref(), Some(&b"{}"[..]));
+    assert_eq!(to_read.plain(BACKUP, manifest::MANIFEST).await.expect("looked").as_deref(), Some(&b"{}"[..]));
     assert_eq!(to_read.names().await.expect("listed"), [BACKUP]);
     assert!(to_read.has(BACKUP).await.expect("looked"));
     for other in [
@@ -194,9 +194,9 @@ async fn a_file_that_is_not_finished_is_not_there() {
     let store = Store::open_to_write(&url, &SyncOptions::default()).await.expect("opens");
     let mut sink = store.create(BACKUP, manifest::MANIFEST).await.expect("begun");
     sink.write(&vec![b' '; 3 * PIECE], &progress()).await.expect("written");
-    assert_eq!(store.manifest(BACKUP).await.expect("looked"), None);
+    assert_eq!(store.plain(BACKUP, manifest::MANIFEST).await.expect("looked"), None);
     drop(sink);
-    assert_eq!(store.manifest(BACKUP).await.expect("looked"), None);
+    assert_eq!(store.plain(BACKUP, manifest::MANIFEST).await.expect("looked"), None);
 }
 
 #[tokio::test]

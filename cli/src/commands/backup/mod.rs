@@ -1,11 +1,14 @@
 //! `dnc backup`: all that a cluster holds, to a folder or a bucket, and back into a new one.
 
+mod drill;
+mod inventory;
+
 use std::process::ExitCode;
 
 use anyhow::{Context, Result};
 use clap::Subcommand;
 use dnc_proto::v1::{
-    Backup, BackupProgress, BackupResult, CreateBackupRequest, ListBackupsRequest, RestoreBackupRequest,
+    Backup, BackupList, BackupProgress, BackupResult, CreateBackupRequest, ListBackupsRequest, RestoreBackupRequest,
     VerifyBackupRequest,
 };
 use indicatif::{ProgressBar, ProgressStyle};
@@ -46,15 +49,33 @@ enum Act {
         #[command(flatten)]
         caller: Caller,
     },
-    /// Restore a backup into a new, empty cluster with any number of shards and nodes.
+    /// Restore a lost cluster into a new one with any number of shards and nodes. Usually, add --latest.
     ///
-    /// The whole backup is verified before anything changes, and no check is CLEAR until the restore is complete. If it
-    /// is interrupted, run it again. Unlisted numbers stay UNKNOWN until you run `dnc backup confirm`.
+    /// Everything is verified before anything changes, and no check is CLEAR until the restore is complete. If it is
+    /// interrupted, run it again. Opt-outs that the new cluster has accepted are kept. Unlisted numbers stay UNKNOWN until
+    /// you run `dnc backup confirm`.
     Restore {
         #[command(flatten)]
         at: Place,
-        /// Backup name, as shown by `dnc backup list`.
-        name: String,
+        /// Backup name, as shown by `dnc backup list`. With --latest or --until, the default is the newest suitable one.
+        #[arg(required_unless_present_any = ["latest", "until"])]
+        name: Option<String>,
+        /// Replay the change log to its end.
+        #[arg(long, conflicts_with = "until")]
+        latest: bool,
+        /// Replay the change log up to this time, such as 2026-12-20T14:30:00-05:00. Later erasures and key revocations
+        /// still apply.
+        #[arg(long, value_name = "TIME")]
+        until: Option<String>,
+        /// ID of the cluster to restore, if the location has backups of several.
+        #[arg(long, value_name = "ID")]
+        cluster: Option<String>,
+        /// Also restore the API keys, so that dialers keep working. Needs an admin key.
+        #[arg(long)]
+        with_keys: bool,
+        /// Enforce every registry, whatever rollout stage the backup has.
+        #[arg(long)]
+        enforce_rollouts: bool,
         /// Confirm that nothing has changed since the backup, so that numbers can be CLEAR as soon as the restore is
         /// complete.
         #[arg(long)]
@@ -69,6 +90,18 @@ enum Act {
         #[command(flatten)]
         caller: Caller,
     },
+    /// Give up the data of the cluster that this one replaces, so that numbers can be CLEAR without a restore.
+    ///
+    /// That cluster's opt-outs no longer apply: people who asked not to be called become CLEAR.
+    StartFresh {
+        #[command(flatten)]
+        caller: Caller,
+    },
+    /// Test the backups: restore them into a temporary cluster on this machine, and compare it with the running one.
+    ///
+    /// It calls no webhook, and writes to neither the audit archive nor the backup location. Exit codes: 0 if the restored
+    /// data is the same, 1 if it differs, 2 on failure.
+    Drill(drill::Drill),
 }
 
 #[derive(clap::Args)]
@@ -93,7 +126,7 @@ pub async fn run(asked: BackupArgs) -> Result<ExitCode> {
             let listed = listed.map_err(explain).context("failed to list the backups")?;
             match caller.output {
                 Output::Json | Output::Jsonl => output::list(caller.output, &listed, &listed.backups)?,
-                Output::Text => table(&listed.backups)?,
+                Output::Text => table(&listed)?,
             }
         }
         Act::Verify { at: Place { place }, name, caller } => {
@@ -102,11 +135,37 @@ pub async fn run(asked: BackupArgs) -> Result<ExitCode> {
             bar.finish();
             print(&done.map_err(explain).context("failed to verify the backup")?, "intact", caller.output)?;
         }
-        Act::Restore { at: Place { place }, name, confirm, caller } => {
-            let asked = RestoreBackupRequest { place, name, confirm };
+        Act::Restore {
+            at: Place { place },
+            name,
+            latest,
+            until,
+            cluster,
+            with_keys,
+            enforce_rollouts,
+            confirm,
+            caller,
+        } => {
+            let [name, until, cluster_id] = [name, until, cluster].map(Option::unwrap_or_default);
+            let asked =
+                RestoreBackupRequest { place, name, confirm, latest, until, cluster_id, with_keys, enforce_rollouts };
             let done = client(&caller)?.restore_backup(asked, |now| bar.show(&now)).await;
             bar.finish();
             print(&done.map_err(explain).context("failed to restore the backup")?, "restored", caller.output)?;
+        }
+        Act::Drill(drill) => return drill.run(&bar).await,
+        Act::StartFresh { caller } => {
+            let done = client(&caller)?.start_fresh().await.map_err(explain).context("failed to start fresh")?;
+            match (caller.output, done.cluster_ids.join(", ")) {
+                (Output::Json | Output::Jsonl, _) => output::json(&done)?,
+                (Output::Text, none) if none.is_empty() => {
+                    output::line("this cluster awaits no restore; nothing was changed")?
+                }
+                (Output::Text, others) => output::line(format_args!(
+                    "started fresh: the opt-outs of cluster {others} do not apply here. If audit.place is that cluster's \
+                     archive, set audit.take_over to its ID, or use another location"
+                ))?,
+            }
         }
         Act::Confirm { caller } => {
             let done =
@@ -140,23 +199,49 @@ fn print(done: &BackupResult, what: &str, how: Output) -> Result<()> {
     let bytes = output::thousands(backup.bytes);
     output::line(format_args!("{name} is {what}: {bytes} bytes, revision {revision}, started at {began_at}"))?;
     if done.restored_at_revision > 0 {
-        output::line(format_args!("checks use the restored data as of revision {}", done.restored_at_revision))?;
-    }
-    if done.unconfirmed {
-        output::line(format_args!(
-            "unlisted numbers are UNKNOWN. Re-enter what changed after {began_at}:\n  \
-             - opt-outs, removals, and granted or revoked exemptions\n  \
-             - list loads, and numbers added to a list, such as litigators\n  \
-             - rules, registries, tenants and their settings, and webhooks\n  \
-             - rollout stages: a registry that was enforced since is back at its earlier stage\n  \
-             - legal holds and erasures\n\
-             then run: dnc backup confirm"
-        ))?;
+        restored(done).into_iter().try_for_each(output::line)?;
     }
     Ok(())
 }
 
-fn table(backups: &[Backup]) -> Result<()> {
+/// What a restore has brought back, and what it has not.
+fn restored(done: &BackupResult) -> Vec<String> {
+    // A router of an earlier release does not say.
+    let began_at = done.backup.as_ref().map_or("", |backup| &backup.began_at);
+    let through = if done.complete_through.is_empty() { began_at } else { &done.complete_through };
+    let mut lines = Vec::new();
+    if done.replayed_changes > 0 {
+        lines.push(format!("replayed {} changes of opt-outs and exemptions", output::thousands(done.replayed_changes)));
+    }
+    if done.restored_keys > 0 {
+        lines.push(format!("API keys restored: {}", output::thousands(done.restored_keys)));
+    }
+    lines.push(format!("checks use the restored data as of revision {}", done.restored_at_revision));
+    if !done.later_changes_through.is_empty() {
+        lines.push(format!(
+            "the change log has later changes, up to {}, that were NOT restored; to restore them, run this command now \
+             with --latest",
+            done.later_changes_through
+        ));
+    }
+    lines.extend(done.notes.iter().map(|note| format!("note: {}", plain(note))));
+    lines.push(format!("may be missing: changes from {through} until the old cluster stopped"));
+    if done.unconfirmed {
+        lines.push(
+            "unlisted numbers are UNKNOWN. Re-enter what changed in that window:\n  \
+             - opt-outs, removals, and granted or revoked exemptions\n  \
+             - list loads, and numbers added to a list, such as litigators\n  \
+             - rules, registries, tenants and their settings, and webhooks\n  \
+             - rollout stages: a registry that was enforced since is back at its earlier stage\n  \
+             - legal holds, erasures, and created or revoked API keys\n\
+             then run: dnc backup confirm"
+                .into(),
+        );
+    }
+    lines
+}
+
+fn table(BackupList { backups, change_logs }: &BackupList) -> Result<()> {
     let row = |backup: &Backup| {
         let complete = backup.state == "complete";
         let if_complete = |text: String| if complete { text } else { "-".into() };
@@ -172,7 +257,11 @@ fn table(backups: &[Backup]) -> Result<()> {
         ]
     };
     let rows: Vec<_> = backups.iter().map(row).collect();
-    output::table(&["NAME", "STATE", "STARTED", "REVISION", "SHARDS", "BYTES", "CLUSTER", "PROBLEM"], &rows)
+    output::table(&["NAME", "STATE", "STARTED", "REVISION", "SHARDS", "BYTES", "CLUSTER", "PROBLEM"], &rows)?;
+    change_logs.iter().try_for_each(|log| {
+        let (cluster, through) = (plain(&log.cluster_id), plain(&log.complete_through));
+        output::line(format_args!("the change log of cluster {cluster} is complete through {through}"))
+    })
 }
 
 /// How far it is, on stderr while that is a terminal.

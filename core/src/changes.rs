@@ -1,0 +1,53 @@
+//! A shard's recent changes of opt-outs and exemptions, from which routers write the change log of a continuous backup.
+//!
+//! The shard's feed ([`crate::feed::Topic::Changes`]) only names the entries that changed, so it has no personal details to erase. A
+//! query returns each of them with its current content.
+
+use serde::{Deserialize, Serialize};
+
+use crate::ids::{RegistryId, TenantId};
+use crate::record::Record;
+
+/// What happened to an entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ChangeKind {
+    /// It was added, granted or verified.
+    Active,
+    /// It was removed or revoked, or it expired.
+    Ended,
+    /// Its personal details were erased.
+    Erased,
+}
+
+/// What several changed entries have in common.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ChangeGroup {
+    /// What happened to them.
+    pub kind: ChangeKind,
+    /// Their tenant.
+    pub tenant: TenantId,
+    /// The registry of opt-outs; `None` for exemptions.
+    pub registry: Option<RegistryId>,
+}
+
+/// One change, with the entry.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EntryChange {
+    /// When it was made, in milliseconds since 1970.
+    pub at_ms: u64,
+    /// What happened.
+    pub kind: ChangeKind,
+    /// The entry. After an [`ChangeKind::Active`] change it has no removal, even if it was removed since.
+    pub record: Record,
+}
+
+/// Consecutive changes of one shard. Positions count the changes before them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ChangePage {
+    /// The position before the first change. It differs from the requested one if the feed does not have that position.
+    pub from: u64,
+    /// The changes, oldest first.
+    pub changes: Vec<EntryChange>,
+    /// Whether more changes follow.
+    pub more: bool,
+}

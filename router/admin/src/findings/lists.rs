@@ -1,0 +1,195 @@
+//! Findings about registries and their lists.
+
+use dnc_core::area::Area;
+use dnc_core::ids::TenantId;
+use dnc_core::place::Place;
+use dnc_core::registry::{Coverage, Outcome, Registry, RegistryKind, StateList};
+use dnc_core::tenant::{Holds, Tenant};
+use dnc_core::view::{Presence, Reach};
+use dnc_lists::registries::gaps;
+use dnc_lists::sync::NOTICE_DAYS;
+
+use super::Severity::{Critical, Info, Warning};
+use super::{Facts, Finding, days};
+
+/// The findings about the registries that a tenant uses, or about all.
+pub fn all(facts: &Facts<'_>, tenant: Option<TenantId>) -> Vec<Finding> {
+    let tenant = match tenant.map(|id| facts.catalog.tenants.get(&id)) {
+        Some(None) => return Vec::new(),
+        tenant => tenant.flatten().map(AsRef::as_ref),
+    };
+    let is_used = |registry: &&Registry| {
+        !registry.retired && !registry.kind.is_live() && tenant.is_none_or(|it| uses(it, registry))
+    };
+    let registries: Vec<&Registry> = facts.catalog.registries.values().filter(is_used).collect();
+    let mut found = Vec::new();
+    for registry in &registries {
+        let is_held =
+            |area: Area| registry.owner.is_some() || tenant.is_none_or(|it| it.terms.holds(registry.id, area));
+        let own = [
+            age(facts, registry, is_held),
+            coverage(facts, registry, is_held),
+            held(registry),
+            failing(registry),
+            waived(registry),
+        ];
+        found.extend(own.into_iter().flatten().map(|finding| finding.about(registry.owner, &registry.name)));
+    }
+    found.extend(missing_states(&registries));
+    found
+}
+
+fn uses(tenant: &Tenant, registry: &Registry) -> bool {
+    match (registry.owner, &tenant.terms.holds) {
+        (Some(owner), _) => owner == tenant.id,
+        (None, Holds::Everything) => true,
+        (None, Holds::These(held)) => held.contains_key(&registry.id),
+    }
+}
+
+fn load(registry: &Registry) -> String {
+    match &registry.settings.fetch {
+        Some(_) => format!("dnc sync {}", registry.name),
+        None => format!("dnc import --registry {} FILE", registry.name),
+    }
+}
+
+fn age(facts: &Facts<'_>, registry: &Registry, is_held: impl Fn(Area) -> bool) -> Option<Finding> {
+    let (_, content) = registry.active_version().filter(|_| registry.is_consulted() && registry.kind.ages())?;
+    let (name, max_age) = (&registry.name, i64::from(registry.settings.max_age_days));
+    let parts: Vec<(Option<Area>, i64)> = match &content.coverage {
+        Coverage::Everywhere(source) => vec![(None, max_age - source.age_days(facts.today))],
+        Coverage::Areas(areas) => {
+            let held = areas.iter().filter(|(area, _)| is_held(**area));
+            held.map(|(area, source)| (Some(*area), max_age - source.age_days(facts.today))).collect()
+        }
+    };
+    let left = parts.iter().map(|(_, left)| *left).min().filter(|left| *left <= NOTICE_DAYS)?;
+    let limit = if left < 0 { -1 } else { NOTICE_DAYS };
+    let areas: Vec<Area> = parts.iter().filter(|(_, left)| *left <= limit).filter_map(|(area, _)| *area).collect();
+    let numbers = if areas.is_empty() {
+        "the numbers that it covers".into()
+    } else {
+        format!("numbers in {}", gaps::named(&areas))
+    };
+    let fix = format!("load a newer list: {}", load(registry));
+    Some(match left {
+        ..0 => Finding::new(
+            Critical,
+            "list_expired",
+            format!("the list in registry {name} expired {} ago: {numbers} are UNKNOWN", days(-left)),
+            fix,
+        ),
+        _ => {
+            let when = if left == 0 { "at the end of today (UTC)".into() } else { format!("in {}", days(left)) };
+            Finding::new(
+                Warning,
+                "list_expiring",
+                format!("the list in registry {name} expires {when}: {numbers} will be UNKNOWN"),
+                fix,
+            )
+        }
+    })
+}
+
+fn coverage(facts: &Facts<'_>, registry: &Registry, is_held: impl Fn(Area) -> bool) -> Option<Finding> {
+    let mut uncovered = gaps::uncovered(facts.catalog, registry);
+    uncovered.retain(|area| is_held(*area));
+    let (reach, name) = (Reach::of(registry), &registry.name);
+    let owed: Vec<Area> = uncovered.iter().copied().filter(|area| reach.owes(*area)).collect();
+    let (severity, areas) = match (registry.kind, reach.presence) {
+        _ if uncovered.is_empty() => return None,
+        _ if !owed.is_empty() => (Critical, owed),
+        // The FTC sells its list by area code.
+        (RegistryKind::Federal, Presence::Loaded) => (Info, uncovered),
+        (RegistryKind::Federal, _) => (Critical, uncovered),
+        _ => (Warning, uncovered),
+    };
+    let (code, state, fix) = match reach.presence {
+        Presence::Disabled => {
+            ("registry_disabled", "is disabled", format!("enable it: dnc registry update {name} --enabled true"))
+        }
+        Presence::NeverLoaded => ("list_missing", "has no list", format!("load one: {}", load(registry))),
+        _ => (
+            "list_incomplete",
+            "does not cover all of its area codes",
+            format!("if you call there, load them: {}", load(registry)),
+        ),
+    };
+    let numbers = if registry.kind.is_official() {
+        format!("numbers in {}", gaps::named(&areas))
+    } else {
+        "the numbers that it covered".into()
+    };
+    Some(Finding::new(severity, code, format!("registry {name} {state}: {numbers} are UNKNOWN"), fix))
+}
+
+fn held(registry: &Registry) -> Option<Finding> {
+    let newest = registry.versions.values().rfind(|version| version.content().is_some())?;
+    // A load that passes its checks is summoned for the moment before its activation.
+    let is_loading =
+        registry.summoned == Some(newest.id) && registry.sync.last().is_none_or(|last| last.outcome != Outcome::Held);
+    (newest.activated_ms == 0 && registry.active != Some(newest.id) && !is_loading).then(|| {
+        let (name, version) = (&registry.name, newest.id);
+        let message =
+            format!("version {version} of registry {name} is newer than the active list, but is held and not in use");
+        Finding::new(
+            Warning,
+            "list_held",
+            message,
+            format!("review it with dnc registry versions {name}; then activate it, or load a corrected file"),
+        )
+    })
+}
+
+fn failing(registry: &Registry) -> Option<Finding> {
+    let name = &registry.name;
+    registry.sync.last().filter(|last| last.outcome == Outcome::Failed && registry.is_consulted()).map(|last| {
+        let message = format!("the last load of registry {name} failed at {}", dnc_clock::time(last.completed_ms));
+        Finding::new(
+            Warning,
+            "sync_failed",
+            message,
+            format!("see why with dnc registry show {name}, then retry: {}", load(registry)),
+        )
+    })
+}
+
+fn waived(registry: &Registry) -> Option<Finding> {
+    let (name, waiver) = (&registry.name, registry.settings.waivers.first()?);
+    let message = format!(
+        "registry {name} has a waiver ({}): numbers in the waived area codes can be CLEAR without its list",
+        waiver.because
+    );
+    Some(Finding::new(
+        Warning,
+        "waiver",
+        message,
+        format!("load a list for those area codes, which ends the waiver: {}", load(registry)),
+    ))
+}
+
+/// The states with a list of their own that a federal list covers and no state registry does.
+fn missing_states(registries: &[&Registry]) -> Option<Finding> {
+    let of_kind =
+        |kind| registries.iter().filter(move |registry| registry.kind == kind).map(|registry| Reach::of(registry));
+    let federal: Vec<Reach> = of_kind(RegistryKind::Federal).collect();
+    let present: Vec<Place> = of_kind(RegistryKind::State).filter_map(|reach| reach.place).collect();
+    let is_missing = |state: Place| {
+        !present.contains(&state) && state.areas().any(|area| federal.iter().any(|reach| reach.covers(area)))
+    };
+    let missing: Vec<&str> = StateList::states().filter(|code| Place::state(code).is_some_and(is_missing)).collect();
+    let first = missing.first()?;
+    Some(Finding::new(
+        Warning,
+        "state_list_missing",
+        format!(
+            "these states keep their own DNC list, and none is loaded: {}; numbers there can be CLEAR without it",
+            missing.join(", ")
+        ),
+        format!(
+            "if you call there, add each list: dnc registry create {} --type state --jurisdiction US-{first}, then dnc import",
+            first.to_lowercase()
+        ),
+    ))
+}

@@ -1,0 +1,119 @@
+//! Findings about the cluster, its certificates, the audit archive and backups. Only cluster-wide keys see the details.
+
+use dnc_proto::v1;
+
+use super::Severity::{Critical, Info, Warning};
+use super::{DAY_MS, Facts, Finding};
+
+/// How long before its end a certificate is reported.
+const CERTIFICATE_NOTICE_MS: u64 = 7 * DAY_MS;
+/// The most data that losing the cluster may lose.
+const MAX_BACKUP_LAG_MS: u64 = 60_000;
+/// Twice the longest interval of the archiver.
+const MAX_ARCHIVE_LAG_MS: i64 = 600_000;
+
+pub fn all(facts: &Facts<'_>) -> Vec<Finding> {
+    let problem = |problem: &v1::ClusterProblem| {
+        let (severity, code) = match problem.severity.as_str() {
+            "down" => (Critical, "cluster_down"),
+            "degraded" => (Critical, "cluster_degraded"),
+            _ => (Info, "cluster_notice"),
+        };
+        Finding::new(severity, code, &problem.what, &problem.advice)
+    };
+    let mut found: Vec<Finding> = facts.problems.iter().map(problem).collect();
+    found.extend(facts.members.iter().filter_map(|member| certificate(member, facts.now_ms)));
+    found.extend(facts.audit.and_then(|status| archive(status, facts.now_ms)));
+    found.extend(backups(facts));
+    found
+}
+
+/// What a tenant learns of the cluster's problems.
+pub fn outage(facts: &Facts<'_>) -> Option<Finding> {
+    facts.problems.iter().any(|problem| problem.severity == "down").then(|| {
+        let message = "the service has an outage: some checks return UNKNOWN, and some changes may fail";
+        Finding::new(Critical, "cluster_down", message, "contact the operator of the service")
+    })
+}
+
+fn certificate(member: &v1::ClusterMember, now_ms: u64) -> Option<Finding> {
+    let ends_ms = u64::try_from(member.certificate_ends_at.as_ref()?.seconds).ok()? * 1_000;
+    let (severity, code, verb) = match ends_ms.checked_sub(now_ms) {
+        None => (Critical, "certificate_expired", "expired"),
+        Some(..CERTIFICATE_NOTICE_MS) => (Warning, "certificate_expiring", "expires"),
+        Some(_) => return None,
+    };
+    let message =
+        format!("the certificate of the {} at {} {verb} at {}", member.role, member.address, dnc_clock::time(ends_ms));
+    Some(Finding::new(severity, code, message, "renew tls.cert; if the cluster issues it, check that process's log"))
+}
+
+fn archive(status: &v1::AuditStatus, now_ms: u64) -> Option<Finding> {
+    let archived_ms = status.archived_at.parse::<jiff::Timestamp>().map(|time| time.as_millisecond());
+    let is_behind =
+        archived_ms.is_ok_and(|ms| i64::try_from(now_ms).is_ok_and(|now_ms| now_ms - ms > MAX_ARCHIVE_LAG_MS));
+    let why = match status.problem.as_str() {
+        "" if is_behind => format!("the last records were archived at {}", status.archived_at),
+        "" if !status.open && !status.has_archive => {
+            let message = "there is no audit log, so checks and changes leave no evidence";
+            return Some(Finding::new(
+                Warning,
+                "audit_off",
+                message,
+                "set audit.place and audit.key_file on the routers",
+            ));
+        }
+        "" => return None,
+        why => why.to_owned(),
+    };
+    let message = format!("audit records are not being {}: {why}", if status.open { "archived" } else { "written" });
+    Some(Finding::new(
+        Critical,
+        "archive_failing",
+        message,
+        "check the routers' audit settings and their access to the archive: dnc audit status",
+    ))
+}
+
+fn backups(facts: &Facts<'_>) -> Vec<Finding> {
+    let status = facts.backup;
+    if !status.is_configured {
+        let message = "this router has no backup location; if no router has one, losing the cluster loses all opt-outs";
+        return vec![Finding::new(
+            Warning,
+            "backup_off",
+            message,
+            "set backup.place on the routers (dnc dev: --backup-place)",
+        )];
+    }
+    let mut found = Vec::new();
+    let fix = "check that the routers can write to backup.place, and that every shard has a quorum";
+    let problem = status.log_problem.as_ref().or(status.backup_problem.as_ref());
+    if let Some(lag_ms) = status.lag_ms(facts.now_ms).filter(|lag_ms| *lag_ms > MAX_BACKUP_LAG_MS) {
+        let why = problem.map(|why| format!(" ({why})")).unwrap_or_default();
+        let message = match status.recovery_point_ms {
+            Some(ms) => format!(
+                "the continuous backup is {} s behind{why}: losing the cluster would lose the changes since {}",
+                lag_ms / 1_000,
+                dnc_clock::time(ms)
+            ),
+            None => format!("the backup location has no usable backup of this cluster{why}"),
+        };
+        found.push(Finding::new(Critical, "backup_lag", message, fix));
+    } else if let Some(why) = problem {
+        found.push(Finding::new(
+            Warning,
+            "backup_failing",
+            format!("writing to the backup location failed: {why}"),
+            fix,
+        ));
+    }
+    let is_unknown = |id: &&String| u128::from_str_radix(id, 16).is_ok_and(|id| !facts.catalog.knows_cluster(id));
+    let others: Vec<&str> = status.other_clusters.iter().filter(is_unknown).map(String::as_str).collect();
+    if !others.is_empty() {
+        let message = format!("the backup location also has backups of cluster {}", others.join(", "));
+        let fix = "if this cluster replaces that one, restore it before you load anything: dnc backup restore LOCATION --latest";
+        found.push(Finding::new(Warning, "other_cluster_backups", message, fix));
+    }
+    found
+}
