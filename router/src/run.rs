@@ -164,7 +164,7 @@ async fn run_on(
     }
     background.spawn(rules::count(cache.clone(), serving.clone()));
     background.spawn(state.imports.clone().keep_pruning(serving.clone()));
-    background.spawn(state.backups.clone().follow_schedule());
+    background.spawn(back_up(state.clone(), looked.clone()));
     background.spawn(look_for_predecessor(state.clone(), looked.clone()));
     let mut change_log = JoinSet::new();
     change_log.spawn(ContinuousBackup::new(state.backups.clone()).run());
@@ -225,6 +225,13 @@ async fn run_on(
         Some(Ok(outcome)) => outcome,
         Some(Err(why)) => Err(Error::Serve("requests", why.into())),
         None => Ok(()),
+    }
+}
+
+/// Waits for the search for a predecessor, whose backups an empty one would hide.
+async fn back_up(state: State, looked: CancellationToken) {
+    if state.stop.run_until_cancelled(looked.cancelled()).await.is_some() {
+        state.backups.clone().follow_schedule().await;
     }
 }
 

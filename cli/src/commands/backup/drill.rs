@@ -161,7 +161,7 @@ fn print(report: &Report) -> Result<()> {
     let Report { restore, restore_seconds, .. } = report;
     restore.notes.iter().try_for_each(|note| output::line(format_args!("note: {}", plain(note))))?;
     output::line(format_args!(
-        "restored {} and {} later changes in {restore_seconds:.1} s, complete through {}",
+        "restored {} and its change log (changes: {}) in {restore_seconds:.1} s, complete through {}",
         restore.backup.as_ref().map_or("", |backup| &backup.name),
         output::thousands(restore.replayed_changes),
         restore.complete_through

@@ -211,7 +211,7 @@ fn restored(done: &BackupResult) -> Vec<String> {
     let through = if done.complete_through.is_empty() { began_at } else { &done.complete_through };
     let mut lines = Vec::new();
     if done.replayed_changes > 0 {
-        lines.push(format!("replayed {} changes of opt-outs and exemptions", output::thousands(done.replayed_changes)));
+        lines.push(format!("changes of opt-outs and exemptions replayed: {}", output::thousands(done.replayed_changes)));
     }
     if done.restored_keys > 0 {
         lines.push(format!("API keys restored: {}", output::thousands(done.restored_keys)));

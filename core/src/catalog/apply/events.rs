@@ -31,7 +31,8 @@ impl Catalog {
             }
         }
         // Routers pause restored webhooks, which a more complete restore would lead to as well.
-        let is_pause = webhook.edition > 1 && matches!(&webhook.direction, Direction::Outbound(to) if to.paused.is_some());
+        let is_pause =
+            webhook.edition > 1 && matches!(&webhook.direction, Direction::Outbound(to) if to.paused.is_some());
         let stays_replaceable = is_pause && self.replaceable_restore().is_some();
         changed.webhooks.insert(name, webhook);
         let decision = self.replace_tenant(changed);

@@ -63,7 +63,10 @@ pub fn list(facts: &Facts<'_>, by: &Principal) -> v1::Findings {
         None => operations::all(facts),
         Some(_) => operations::outage(facts).into_iter().collect(),
     };
-    found.extend(lists::all(facts, by.tenant));
+    // The restore brings the lists, and they cannot be loaded before it.
+    if !facts.catalog.is_kept_empty() {
+        found.extend(lists::all(facts, by.tenant));
+    }
     found.extend(tenants::all(facts, by));
     found.sort_by_key(|finding| finding.severity);
     let omitted = found.len().saturating_sub(MAX_FINDINGS) as u64;

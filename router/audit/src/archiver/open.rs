@@ -71,6 +71,7 @@ impl Archiver {
         let change = Change::OpenAudit { key: key.public().to_string() };
         let (_, known) = decide::propose(&self.cluster, &change, decide::deadline()).await?;
         tracing::info!(key = %key.public(), "audit log opened");
+        self.note(None);
         Ok(Opened { key, since: known.catalog.audit.log.as_ref().ok_or(Error::Closed)?.since, cluster })
     }
 
