@@ -143,7 +143,7 @@ async fn run_on(
     let state = state.with_secrets(secrets).open_to(admin_key, tokens).with_archive()?;
     actor::name_router(grpc_listener.local_addr().map_or(0, |address| address.port()));
     let address = grpc_listener.local_addr().map_or_else(|_| "unnamed".into(), |address| address.to_string());
-    let state = state.on_router(&address);
+    let state = state.on_router(&address).ready_after(looked.clone());
     meta.set_router(&address, || clock::process().off_ms());
     let (services, health) = grpc::services(&state)?;
 

@@ -80,6 +80,8 @@ pub struct Services {
     pub options: Arc<Options>,
     /// Says that the router stops: what could go on for long ends.
     pub stop: CancellationToken,
+    /// Cancelled when the search for a predecessor has finished, if this router searches.
+    looked: Option<CancellationToken>,
 }
 
 // === impl State ===
@@ -122,6 +124,7 @@ impl State {
             cluster,
             options,
             stop,
+            looked: None,
         }))
     }
 
@@ -149,9 +152,16 @@ impl State {
         self
     }
 
+    /// Delays readiness until the search for a predecessor has finished.
+    pub fn ready_after(mut self, looked: CancellationToken) -> Self {
+        Arc::make_mut(&mut self.0).looked = Some(looked);
+        self
+    }
+
     /// Whether this router has finished starting.
     pub fn is_ready(&self) -> bool {
-        dnc_cluster::can_answer(&self.cluster.known().catalog) && self.cluster.knows_time() && self.audit.is_ready()
+        let has_looked = self.looked.as_ref().is_none_or(CancellationToken::is_cancelled);
+        has_looked && dnc_cluster::can_answer(&self.cluster.known().catalog) && self.cluster.knows_time() && self.audit.is_ready()
     }
 
     /// Sets the address under which this router claims syncs.

@@ -217,7 +217,11 @@ async fn a_cluster_that_is_not_the_expected_one_is_unknown_until_it_is_told_to_s
         // Router 0 has no such setting.
         cluster.routers[1].set_variable("DNC_EXPECTED_CLUSTER_ID", expected);
         cluster.routers[1].restart(READY_LIMIT).await?;
-        ensure!(verdicts(&cluster, [numbers.clear[0], numbers.listed[0]]).await? == [verdict, Verdict::Listed]);
+        until(READY_LIMIT, "router 0 to follow", || async {
+            let found = verdicts(&cluster, [numbers.clear[0], numbers.listed[0]]).await?;
+            Ok((found == [verdict, Verdict::Listed]).then_some(()))
+        })
+        .await?;
     }
     ensure!(refused(dnc(&cluster, &["confirm"])).await?.contains("is not restored yet"));
     let done = succeed(dnc(&cluster, &["start-fresh"])).await?;

@@ -435,7 +435,7 @@ mod tests {
         change(&mut catalog, Change::BeginRestore { backup: RequestId(5) });
         let (healthy, _, problems) = found(&catalog, &Stand::of(&catalog));
         assert!(!healthy);
-        says(&problems, Severity::Down, "00000005 is being restored", "dnc backup restore");
+        says(&problems, Severity::Down, "a backup is being restored", "dnc backup restore");
     }
 
     #[test]
