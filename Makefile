@@ -26,7 +26,7 @@ SEED ?= 1
 MINUTES ?= 1
 SEEDS ?= 3
 
-.PHONY: help setup areas build dist tools pgo demo test test-upgrade test-upgrade-offline api-test client-test test-console test-helm test-dashboards test-chart deb test-deb test-deb-image image compose-up test-image test-kubernetes lint reference deny bench bench-compare bench-scrub bench-backup flame bench-growth bench-opt-outs bench-exemptions bench-audit bench-events bench-scaling bench-national instructions sim chaos chaos-smoke chaos-mutants fuzz nightly ci
+.PHONY: help setup areas build dist tools pgo demo test test-upgrade test-upgrade-offline api-test client-test clients test-clients test-console test-helm test-dashboards test-chart deb test-deb test-deb-image image compose-up test-image test-kubernetes lint reference deny bench bench-compare bench-scrub bench-backup flame bench-growth bench-opt-outs bench-exemptions bench-audit bench-events bench-scaling bench-national instructions sim chaos chaos-smoke chaos-mutants fuzz nightly ci
 
 help:        ## list the targets
 	@grep -E '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/:.*## +/\t/' | expand -t 22
@@ -71,8 +71,14 @@ test-upgrade-offline: build ## upgrade a stopped cluster from the last release w
 api-test: build ## test a running router against its OpenAPI document; takes minutes. Option: EXAMPLES=50
 	DNC=$(DNC) tools/schemathesis.sh
 
-client-test: build ## test the standard gRPC client with docs/grpc-service-config.json against an overloaded router
+client-test: build ## test the standard gRPC client with docs/grpc-service-config.json against an overloaded router and a paused one
 	DNC=$(DNC) "$$(tools/python.sh tools/grpc-client.txt)" tools/grpc_client.py
+
+clients:     ## lint and build the Python and Node clients, into clients/ in the target directory; needs Node.js 20
+	tools/clients.sh
+
+test-clients: build clients ## install both client packages, and test them while routers are killed and paused
+	DNC=$(DNC) tests/clients/run.sh
 
 test-console: build ## lint and type-check the console, and test it in Chromium; needs Node.js 20
 	@tools/setup.sh --console
@@ -209,7 +215,7 @@ nightly:     ## the checks that are too slow for CI: slow tests, upgrades, simul
 	$(MAKE) test-upgrade test-upgrade-offline
 	$(MAKE) sim SEEDS=500
 	$(MAKE) api-test EXAMPLES=50 SECONDS_MAX=3600
-	$(MAKE) client-test instructions test-console test-dashboards test-chart test-image test-deb test-deb-image
+	$(MAKE) client-test test-clients instructions test-console test-dashboards test-chart test-image test-deb test-deb-image
 	$(MAKE) fuzz
 	$(MAKE) chaos MINUTES=2
 
