@@ -1,13 +1,13 @@
-"""Holds docs/grpc-service-config.json against gRPC's own client, and a router that has one place for requests.
+"""Tests docs/grpc-service-config.json and the channel options in docs/calling.md with the standard gRPC client.
 
     DNC=target/release/dnc "$(tools/python.sh tools/grpc-client.txt)" tools/grpc_client.py
-
-A stream takes the place. A check without the configuration is refused, and told when to come back; one with it comes back by itself,
-and is answered once the stream has ended.
 """
 
+import ast
 import json
 import os
+import re
+import signal
 import socket
 import subprocess
 import tempfile
@@ -15,24 +15,38 @@ import threading
 import time
 import urllib.request
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
 from pathlib import Path
 
 import grpc
 
-CONFIG = Path(__file__).parent.parent / "docs" / "grpc-service-config.json"
+DOCS = Path(__file__).parent.parent / "docs"
+CONFIG = DOCS / "grpc-service-config.json"
 LIMIT_S = 60
 # CheckRequest { phone_number: "+12015550100" }, as it is sent.
 ASK = b"\x0a\x0c+12015550100"
 CHECK = "/dnc.v1.CheckService/Check"
 STREAM = "/dnc.v1.CheckService/CheckStream"
+THREADS = 4
+CHECKS = 200
 
 
-def free_ports(count: int) -> list[int]:
-    sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
-    ports = [one.getsockname()[1] for one in sockets]
-    for one in sockets:
-        one.close()
-    return ports
+@dataclass
+class Router:
+    process: subprocess.Popen[bytes]
+    address: str
+    http_port: int
+
+
+def free_ports() -> Iterator[int]:
+    """Ports below the ephemeral range, so that no outgoing connection takes one before its process listens."""
+    for port in range(18500, 19000):
+        try:
+            socket.create_server(("127.0.0.1", port)).close()
+        except OSError:
+            continue
+        yield port
 
 
 def wait_for(what: str, holds: Callable[[], bool]) -> None:
@@ -51,19 +65,26 @@ def get(port: int, path: str) -> str:
         return ""
 
 
-def start(folder: str, grpc_port: int, http_port: int) -> Iterator[subprocess.Popen[bytes]]:
-    """A voter, a node, and a router with one place."""
-    dnc = os.environ.get("DNC", "target/release/dnc")
-    meta, meta_raft, meta_http, node, node_raft, node_http = (f"127.0.0.1:{port}" for port in free_ports(6))
-    roles = {
-        "meta": ["--id=1", f"--listen={meta}", f"--raft-listen={meta_raft}", f"--http-listen={meta_http}", f"--voters=1={meta}/{meta_raft}",
-                 "--shards=1", "--replication=1", "--initial-nodes=1", f"--data-dir={folder}/meta"],
-        "node": [f"--listen={node}", f"--raft-listen={node_raft}", f"--http-listen={node_http}", f"--meta={meta}", f"--data-dir={folder}/node"],
-        "router": [f"--grpc-listen=127.0.0.1:{grpc_port}", f"--http-listen=127.0.0.1:{http_port}", f"--meta={meta}"],
-    }
-    for role, flags in roles.items():
-        with open(f"{folder}/{role}.log", "w") as log:
-            yield subprocess.Popen([dnc, role, *flags], stderr=log, env=os.environ | {"DNC_MAX_IN_FLIGHT": "1"} if role == "router" else None)
+def start(directory: str, processes: list[subprocess.Popen[bytes]]) -> list[Router]:
+    """Starts a voter, a node and three routers. The first router admits only one request at a time."""
+    ports = free_ports()
+
+    def spawn(role: str, *flags: str, **settings: str) -> subprocess.Popen[bytes]:
+        with open(f"{directory}/{role}.log", "a") as log:
+            processes.append(subprocess.Popen([os.environ.get("DNC", "target/release/dnc"), role, *flags], stderr=log, env=os.environ | settings))
+        return processes[-1]
+
+    def router(**settings: str) -> Router:
+        address, http_port = f"127.0.0.1:{next(ports)}", next(ports)
+        process = spawn("router", f"--grpc-listen={address}", f"--http-listen=127.0.0.1:{http_port}", f"--meta={meta}", **settings)
+        wait_for("the router is ready", lambda: get(http_port, "/readyz") != "")
+        return Router(process, address, http_port)
+
+    meta, meta_raft, meta_http, node, node_raft, node_http = (f"127.0.0.1:{next(ports)}" for _ in range(6))
+    spawn("meta", "--id=1", f"--listen={meta}", f"--raft-listen={meta_raft}", f"--http-listen={meta_http}", f"--voters=1={meta}/{meta_raft}",
+          "--shards=1", "--replication=1", "--initial-nodes=1", f"--data-dir={directory}/meta")
+    spawn("node", f"--listen={node}", f"--raft-listen={node_raft}", f"--http-listen={node_http}", f"--meta={meta}", f"--data-dir={directory}/node")
+    return [router(DNC_MAX_IN_FLIGHT="1"), router(), router()]
 
 
 def is_answered(channel: grpc.Channel) -> bool:
@@ -73,7 +94,8 @@ def is_answered(channel: grpc.Channel) -> bool:
         return False
 
 
-def test(address: str, http_port: int) -> None:
+def test_a_throttled_check_is_retried(address: str, http_port: int) -> None:
+    """A stream takes the only slot. A check is throttled, and succeeds once the stream has ended."""
     config = json.loads(CONFIG.read_text())
     for method in config["methodConfig"]:
         # This is about who is refused and comes back, however slow the machine is.
@@ -107,17 +129,58 @@ def test(address: str, http_port: int) -> None:
     wait_for("the check is refused once", lambda: refusals() != before)
     ended.set()
     assert ASK[2:] in answer.result(timeout=LIMIT_S), "an answer to another number"
-    print("ok: refused callers come back by themselves, and are answered")
+    print("ok: a throttled check is retried and succeeds")
+
+
+def documented_options() -> list[tuple[str, int]]:
+    return [ast.literal_eval(option) for option in re.findall(r'\("grpc\.[a-z0-9_.]+", \d+\)', (DOCS / "calling.md").read_text())]
+
+
+def test_no_check_fails_while_one_of_two_routers_is_paused(paused: Router, healthy: Router) -> None:
+    def connect(options: list[tuple[str, int]]) -> grpc.Channel:
+        # A local pool keeps channels from sharing connections. The default authority, a list of addresses, is not a valid one.
+        common = [("grpc.service_config", CONFIG.read_text()), ("grpc.use_local_subchannel_pool", 1), ("grpc.default_authority", "localhost")]
+        return grpc.insecure_channel(f"ipv4:{paused.address},{healthy.address}", options=[*common, *options])
+
+    def wait_until_used(router: Router, channel: grpc.Channel) -> None:
+        def checks() -> set[str]:
+            return {line for line in get(router.http_port, "/metrics").splitlines() if line.startswith("dnc_checks_total")}
+
+        before = checks()
+        wait_for(f"checks reach {router.address}", lambda: is_answered(channel) and checks() != before)
+
+    def timed_check(channel: grpc.Channel) -> tuple[bool, float]:
+        start = time.monotonic()
+        return is_answered(channel), time.monotonic() - start
+
+    documented, without_keepalive = connect(documented_options()), connect([])
+    for channel in (documented, without_keepalive):
+        for router in (paused, healthy):
+            wait_until_used(router, channel)
+
+    paused.process.send_signal(signal.SIGSTOP)
+    try:
+        with ThreadPoolExecutor(THREADS) as pool:
+            results = list(pool.map(timed_check, [documented] * CHECKS))
+            control = list(pool.map(is_answered, [without_keepalive] * THREADS))
+        assert is_answered(connect(documented_options())), "a new channel does not avoid the paused router"
+    finally:
+        paused.process.send_signal(signal.SIGCONT)
+    assert not all(control), "no check failed without the options, so this test proves nothing"
+    failed = sum(not answered for answered, _ in results)
+    assert not failed, f"{failed} of {CHECKS} checks failed"
+    wait_until_used(paused, documented)
+    slowest = max(seconds for _, seconds in results)
+    print(f"ok: {CHECKS} checks succeed while a router is paused (slowest: {slowest:.2f} s), and the router is used again when it resumes")
 
 
 def main() -> None:
-    grpc_port, http_port = free_ports(2)
-    with tempfile.TemporaryDirectory() as folder:
+    with tempfile.TemporaryDirectory() as directory:
         processes: list[subprocess.Popen[bytes]] = []
         try:
-            processes.extend(start(folder, grpc_port, http_port))
-            wait_for("the router is ready", lambda: get(http_port, "/readyz") != "")
-            test(f"127.0.0.1:{grpc_port}", http_port)
+            limited, *routers = start(directory, processes)
+            test_a_throttled_check_is_retried(limited.address, limited.http_port)
+            test_no_check_fails_while_one_of_two_routers_is_paused(*routers)
         finally:
             for process in reversed(processes):
                 process.terminate()
