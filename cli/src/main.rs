@@ -86,6 +86,7 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Audit(asked) => commands::audit::run(asked).await,
         Command::Events(asked) => commands::events::run(asked).await,
         Command::Webhook(asked) => commands::webhook::run(asked).await,
+        Command::Review(asked) => commands::review::run(asked).await,
         Command::Rollout(asked) => commands::rollout::run(asked).await,
         Command::Calls(asked) => commands::calls::run(asked).await,
         Command::Report(asked) => commands::report::report(asked).await,

@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::ids::ShardId;
+use crate::ids::{RequestId, ShardId};
 
 /// The shard that keeps them.
 pub const CELL_SHARD: ShardId = ShardId(0);
@@ -15,6 +15,12 @@ pub enum CellName {
     AuditHead,
     /// Who delivers webhooks, and how far each has come.
     Deliveries,
+    /// The events that one webhook's target has rejected. From feature level 5, like those below.
+    Parked(RequestId),
+    /// One webhook's last delivery attempts.
+    DeliveryLog(RequestId),
+    /// The last message and the last refusal of each inbound webhook.
+    InboundActivity,
 }
 
 /// What a cell holds. Nodes do not look into it.

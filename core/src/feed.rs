@@ -65,6 +65,9 @@ pub struct OptOutChange {
     pub expires_ms: Option<u64>,
     /// What it is from now on.
     pub state: OptOutState,
+    /// After its end: whether the tenant has another opt-out for the number. Known from feature level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub others_remain: Option<bool>,
 }
 
 /// Whether an opt-out stands.
@@ -76,6 +79,8 @@ pub enum OptOutState {
     Removed,
     /// Its time is over.
     Expired,
+    /// It was just added for a text reply that a person must review. From feature level 5.
+    NeedsReview,
 }
 
 /// A call that came to the gate, and was not CLEAR.
@@ -144,6 +149,23 @@ impl FeedEntry {
             Some(Item::OptOuts(last, entries)) if *last == change => entries.push((number, id)),
             _ => self.items.push(Item::OptOuts(change, vec![(number, id)])),
         }
+    }
+
+    /// The opt-out events of one number, each as an entry of its own with its position. `end` is the position after this entry.
+    pub fn of_number(&self, end: u64, tenant: TenantId, number: PhoneNumber) -> Vec<(u64, FeedEntry)> {
+        let changes = self
+            .items
+            .iter()
+            .filter_map(|item| if let Item::OptOuts(change, all) = item { Some((change, all)) } else { None });
+        let events = changes.flat_map(|(change, all)| all.iter().map(move |one| (change, *one)));
+        let own = (end + 1 - self.events()..)
+            .zip(events)
+            .filter(|(_, (change, one))| (change.tenant, one.0) == (tenant, number));
+        let alone = |change: &OptOutChange, one| FeedEntry {
+            at_ms: self.at_ms,
+            items: vec![Item::OptOuts(change.clone(), vec![one])],
+        };
+        own.map(|(position, (change, one))| (position, alone(change, one))).collect()
     }
 
     /// Adds a changed opt-out or exemption.

@@ -81,6 +81,15 @@ pub enum ShardQuery {
     ExemptTenants(PhoneNumber),
     /// The past of some numbers. Needs feature level 5.
     Past(PastQuery),
+    /// All opt-out events of a number that the feed has, up to that of a new opt-out. Needs feature level 5.
+    NumberEvents {
+        /// The tenant.
+        tenant: TenantId,
+        /// The number.
+        number: PhoneNumber,
+        /// The position after the new opt-out's entry of the feed.
+        through: u64,
+    },
     /// The changes of opt-outs and exemptions after a position. Needs feature level 5.
     Changes {
         /// The position.

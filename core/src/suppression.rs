@@ -10,6 +10,9 @@ use crate::tenant::TenantOptions;
 /// Longest name of a brand or campaign, longest text about a removal, bytes.
 pub const MAX_TEXT: usize = 1_024;
 
+/// The reason of a company's opt-out that blocks a number until a person has reviewed its text reply. It is stored: never change it.
+pub const REVIEW_REASON: &str = "text reply needs review";
+
 /// Most bytes of an entry's details.
 pub const MAX_DETAILS: usize = 32 << 10;
 

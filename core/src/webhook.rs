@@ -25,6 +25,7 @@ pub struct Webhook {
 
 /// Which way a webhook goes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::large_enum_variant, reason = "a cluster has at most 1,000")]
 pub enum Direction {
     /// Events go out.
     Outbound(Outbound),
@@ -45,6 +46,51 @@ pub struct Outbound {
     pub previous: Option<(SealedKey, u64)>,
     /// Why nothing is sent.
     pub paused: Option<String>,
+    /// Kept from feature level 5.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub options: OutboundOptions,
+}
+
+/// How events are sent, and what a user has asked the delivering router to do.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct OutboundOptions {
+    /// The names of extra headers, and all of them with their values as encrypted JSON.
+    pub headers: Option<(Vec<String>, SealedKey)>,
+    /// Whether the content type is `application/cloudevents+json`.
+    pub is_cloud_events: bool,
+    /// The IDs of the last events that were skipped.
+    pub skipped: Vec<String>,
+    /// Events that were parked before this time are skipped, in milliseconds since 1970.
+    pub skip_parked_ms: u64,
+    /// The last replay, and the cursor that it starts at.
+    pub replay: Option<(RequestId, String)>,
+    /// The last resync.
+    pub resync: Option<RequestId>,
+}
+
+/// The optional settings of an inbound webhook.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct InboundOptions {
+    /// The previous secret, and until when it is accepted, in milliseconds since 1970.
+    pub previous: Option<(SealedKey, u64)>,
+    /// Where every request is forwarded; empty if nowhere.
+    pub forward_url: String,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+impl Webhook {
+    /// Whether it uses what feature level 5 brought.
+    pub fn has_options(&self) -> bool {
+        match &self.direction {
+            Direction::Outbound(to) => !is_default(&to.options),
+            Direction::Inbound(from) => !is_default(&from.options),
+        }
+    }
 }
 
 /// Which events, as it was asked for.
@@ -69,6 +115,9 @@ pub struct Inbound {
     pub url: String,
     /// The scope of the opt-outs, as requests write it.
     pub scope: String,
+    /// Kept from feature level 5.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub options: InboundOptions,
 }
 
 /// A provider of text messages.

@@ -162,6 +162,7 @@ async fn run_on(
         background.spawn(state.webhooks.clone().keep_delivering(serving.clone()));
         background.spawn(state.syncs.clone().follow_schedules());
     }
+    background.spawn(state.webhooks.clone().keep_recording(serving.clone()));
     background.spawn(rules::count(cache.clone(), serving.clone()));
     background.spawn(state.imports.clone().keep_pruning(serving.clone()));
     background.spawn(back_up(state.clone(), looked.clone()));

@@ -58,6 +58,8 @@ pub enum Command {
     Events(crate::commands::events::Events),
     /// Send events to other systems, and receive STOP messages from Twilio, Telnyx and Bandwidth.
     Webhook(crate::commands::webhook::WebhookArgs),
+    /// Review text replies that may be opt-outs. Calls to their numbers are blocked meanwhile.
+    Review(crate::commands::review::ReviewArgs),
     /// Start enforcing a registry gradually on live calls, and see which calls it would have blocked.
     Rollout(crate::commands::rollout::RolloutArgs),
     /// Import a dialer's call log, and list the calls that were violations.

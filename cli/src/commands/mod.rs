@@ -21,6 +21,7 @@ mod progress;
 pub mod registry;
 mod rejects;
 pub mod report;
+pub mod review;
 pub mod rollout;
 pub mod rule;
 pub mod scrub;

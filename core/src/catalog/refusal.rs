@@ -235,7 +235,7 @@ pub enum Refusal {
     /// The cluster stays empty for a restore.
     #[error(
         "this cluster replaces another one, and accepts only opt-outs until it is restored: run `dnc backup restore \
-         --latest`, or `dnc backup start-fresh` to give up the other cluster's data"
+         LOCATION --latest --with-keys`, or `dnc backup start-fresh` to give up the other cluster's data"
     )]
     AwaitingRestore,
 }

@@ -298,6 +298,7 @@ fn webhook(is_outbound: bool) -> Box<Webhook> {
     let [event_types, phone_patterns, providers, severities] = ["t", "p", "r", "s"].map(|word| vec![word.into()]);
     let direction = match is_outbound {
         true => Direction::Outbound(Outbound {
+            options: Default::default(),
             url: "https://crm.example/".into(),
             filter: EventFilter { event_types, phone_patterns, providers, severities },
             from: "AQ".into(),
@@ -305,6 +306,7 @@ fn webhook(is_outbound: bool) -> Box<Webhook> {
             paused: Some("gone".into()),
         }),
         false => Direction::Inbound(Inbound {
+            options: Default::default(),
             provider: Provider::Twilio,
             url: "https://dnc.example/".into(),
             scope: "tenant".into(),
@@ -316,6 +318,7 @@ fn webhook(is_outbound: bool) -> Box<Webhook> {
 pub fn feed_entry(number: PhoneNumber) -> FeedEntry {
     let (id, tenant) = (RequestId(8), TENANT);
     let change = OptOutChange {
+        others_remain: None,
         tenant,
         registry: RegistryId(2),
         scope: dnc_core::suppression::Scope::Tenant,

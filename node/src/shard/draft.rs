@@ -1,7 +1,7 @@
 //! Changes of suppressions and exemptions: each change of an entry changes all of its keys in the same write.
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_consensus::{Keyspace, MachineError, Transition};
 use dnc_core::changes::{ChangeGroup, ChangeKind};
@@ -12,7 +12,7 @@ use dnc_core::feed::{FeedEntry, OptOutChange, OptOutState, Topic};
 use dnc_core::ids::{RegistryId, RequestId, TenantId};
 use dnc_core::journal::Event;
 use dnc_core::number::PhoneNumber;
-use dnc_core::suppression::{Removal, Suppression};
+use dnc_core::suppression::{Origin, REVIEW_REASON, Removal, Suppression};
 
 use super::apply::Rules;
 use super::bundles::{Attributes, MAX_AT_ONCE, MAX_MEMBERS, Members, common};
@@ -20,7 +20,7 @@ use super::journal::{self, Notes};
 use super::keys::{self, BundleId, EntryName, ExemptionName, LiveKey};
 use super::live_index::{Change, Effect};
 use super::loaded::Loaded;
-use super::records::{EntryValue, Kept, Trace, read};
+use super::records::{EntryValue, Kept, Trace, read, said};
 use super::{ShardError, feed};
 
 /// Changes of one command to suppressions and exemptions, on their way into the state.
@@ -47,7 +47,9 @@ pub struct Draft<'d, 't> {
     rules: Rules,
     /// What the feed is told, if the command says when it is given; and the feed's room.
     events: Option<(FeedEntry, u64)>,
-    /// The same for the feed of changes, from feature level 5.
+    /// The suppressions that have ended, until they are added to `events`.
+    released: Vec<(EntryName, OptOutChange)>,
+    /// Like `events`, for the feed of changes, from feature level 5.
     changed: Option<(FeedEntry, u64)>,
 }
 
@@ -71,6 +73,7 @@ impl<'d, 't> Draft<'d, 't> {
             standing: Vec::new(),
             past: Vec::new(),
             events: feed(Topic::OptOuts),
+            released: Vec::new(),
             changed: feed(Topic::Changes).filter(|_| rules >= Rules::Level5),
             notes: by.filter(|by| by.is_audited).map(|by| Notes::new(by.actor)),
         }
@@ -120,6 +123,7 @@ impl<'d, 't> Draft<'d, 't> {
             let Suppression { scope, origin, expires_ms, .. } = suppression;
             let EntryName { number, registry, tenant, id } = name;
             let change = OptOutChange {
+                others_remain: None,
                 tenant,
                 registry,
                 scope: scope.clone(),
@@ -127,7 +131,24 @@ impl<'d, 't> Draft<'d, 't> {
                 expires_ms: *expires_ms,
                 state,
             };
-            entry.add(change, number, id);
+            match state {
+                OptOutState::Removed | OptOutState::Expired if self.rules >= Rules::Level5 => {
+                    self.released.push((name, change))
+                }
+                _ => entry.add(change, number, id),
+            }
+        }
+    }
+
+    /// Tells the feed of the suppressions that have ended, and whether their numbers have others after this command.
+    fn publish_released(&mut self, loaded: &Loaded) {
+        let Some((entry, _)) = self.events.as_mut().filter(|_| !self.released.is_empty()) else { return };
+        let gone: BTreeSet<EntryName> = self.released.iter().map(|(name, _)| *name).collect();
+        let added: BTreeSet<_> = self.listed.iter().map(|(name, _)| (name.number, name.tenant)).collect();
+        for (EntryName { number, tenant, id, .. }, change) in self.released.drain(..) {
+            let others_remain = added.contains(&(number, tenant))
+                || loaded.suppressions(number, tenant, None).iter().any(|other| !gone.contains(other));
+            entry.add(OptOutChange { others_remain: Some(others_remain), ..change }, number, id);
         }
     }
 
@@ -146,6 +167,11 @@ impl<'d, 't> Draft<'d, 't> {
         self.log(ChangeKind::Active, LiveKey::Suppression(name));
         self.publish(name, &suppression, OptOutState::Added);
         let rules = self.rules;
+        let is_review =
+            || suppression.origin == Origin::Company && said(&suppression).is_ok_and(|it| it.reason == REVIEW_REASON);
+        if rules >= Rules::Level5 && is_review() {
+            self.publish(name, &suppression, OptOutState::NeedsReview);
+        }
         self.note(name.tenant, name.number, Some(name.id), || journal::suppressed(name.registry, &suppression, rules));
         if let Some(end) = suppression.expires_ms {
             self.put(name.due(end), Vec::new());
@@ -330,6 +356,7 @@ impl<'d, 't> Draft<'d, 't> {
 
     /// Makes the changes visible, as one, behind the filters that are asked first.
     pub fn commit(mut self, loaded: &Loaded) -> Result<(), MachineError> {
+        self.publish_released(loaded);
         self.delete_retired()?;
         self.write_listed()?;
         self.write_left()?;

@@ -5,8 +5,11 @@ use std::ops::ControlFlow;
 use dnc_consensus::{Keyspace, Transition};
 use dnc_core::codec;
 use dnc_core::feed::{FeedEntry, FeedPage, KEEP_MS, Topic};
+use dnc_core::ids::TenantId;
+use dnc_core::number::PhoneNumber;
 use serde::{Deserialize, Serialize};
 
+use super::loaded::Loaded;
 use super::records::read_or_default;
 use super::{ShardError, keys, scan_from};
 
@@ -80,4 +83,30 @@ pub fn page(state: &Keyspace, topic: Topic, after: Option<u64>, barrier: u64) ->
         Ok(if place >= end || place - after >= PAGE { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
     })?;
     Ok(page)
+}
+
+/// A number's opt-out events up to a position, where the entry of a new opt-out ends.
+pub fn of_number(loaded: &Loaded, tenant: TenantId, number: PhoneNumber, through: u64) -> Result<FeedPage, ShardError> {
+    let (state, topic) = (&loaded.state, Topic::OptOuts);
+    let Extent { begin, end, .. } = read_or_default(state, &keys::feed_extent(topic))?;
+    // A number's first opt-out has no earlier events. An entry that is removed meanwhile is in the filter before it leaves the index.
+    let is_first = loaded.suppressions(number, tenant, None).len() == 1 && !loaded.may_have_past(number);
+    let (encoded, mut entries) = (codec::encode(&number), Vec::new());
+    let finder = memchr::memmem::Finder::new(&encoded[1..]);
+    let first = if is_first { through } else { begin + 1 };
+    scan_from(state, &keys::feed(topic), &keys::feed_entry(topic, first), |key, value| {
+        let position = keys::parse_feed_entry(key)?;
+        if position > through {
+            return Ok(ControlFlow::Break(()));
+        }
+        if finder.find(value).is_some() {
+            entries.extend(codec::decode::<FeedEntry>(value)?.of_number(position, tenant, number));
+        }
+        if entries.len() as u64 > PAGE {
+            Err(ShardError::TooMuch(entries.len()))
+        } else {
+            Ok(ControlFlow::Continue(()))
+        }
+    })?;
+    Ok(FeedPage { begin, end, entries, barrier: 0 })
 }

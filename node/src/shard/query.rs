@@ -45,6 +45,9 @@ impl Shard {
             ShardQuery::ExemptTenants(number) => Ok(ShardAnswer::Tenants(loaded.exempt_tenants(*number))),
             ShardQuery::Past(query) => self.past(&loaded, query).map(ShardAnswer::Past),
             ShardQuery::Changes { after } => changes::page(state, *after).map(ShardAnswer::Changes),
+            ShardQuery::NumberEvents { tenant, number, through } => {
+                feed::of_number(&loaded, *tenant, *number, *through).map(ShardAnswer::Feed)
+            }
             ShardQuery::Live => live(state),
             ShardQuery::Counts { tenant, first, last } => counts(state, *tenant, *first, *last),
             ShardQuery::Table { table, after } => tables::page(state, *table, after.as_deref()),

@@ -54,8 +54,8 @@ pub enum Error {
     },
     /// The place holds another log, or none.
     #[error(
-        "this archive does not contain the cluster's audit log; `audit.place` must point to the same files on every \
-         router that sets it. If the archive is lost, run `dnc audit close` to start a new log"
+        "this archive does not contain the cluster's audit log; check that `audit.place` exists and is mounted, and that \
+         it points to the same files on every router that sets it. If the archive is lost, run `dnc audit close` to start a new log"
     )]
     OtherArchive,
     /// Two clusters would fork it.

@@ -352,8 +352,13 @@ fn webhook(outcome: Outcome, webhook: &Webhook) -> Outcome {
         Direction::Outbound(to) => outcome
             .with("target", maybe(reqwest::Url::parse(&to.url).ok().map(|url| url.origin().ascii_serialization())))
             .with("event_types", joined(&to.filter.event_types))
-            .with("paused", maybe(to.paused.as_ref())),
-        Direction::Inbound(from) => outcome.with("provider", from.provider.as_str()).with("scope", &from.scope),
+            .with("paused", maybe(to.paused.as_ref()))
+            .with("last_skipped_event", maybe(to.options.skipped.last()))
+            .with("parked_skipped_at", maybe(Some(to.options.skip_parked_ms).filter(|ms| *ms > 0).map(time))),
+        Direction::Inbound(from) => outcome.with("provider", from.provider.as_str()).with("scope", &from.scope).with(
+            "forwards_to",
+            maybe(reqwest::Url::parse(&from.options.forward_url).ok().map(|url| url.origin().ascii_serialization())),
+        ),
     }
 }
 

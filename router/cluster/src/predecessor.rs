@@ -18,7 +18,7 @@ pub async fn report(cluster: &SharedCluster, other: u128, clue: Clue) -> Result<
     tracing::warn!(
         other = format!("{other:032x}"),
         ?clue,
-        "this cluster replaces another one; unlisted numbers are UNKNOWN until `dnc backup restore --latest` or `dnc \
+        "this cluster replaces another one; unlisted numbers are UNKNOWN until `dnc backup restore LOCATION --latest --with-keys` or `dnc \
          backup start-fresh`"
     );
     decide::decide(cluster, &Change::AwaitRestore { cluster: other, clue }, decide::deadline()).await?;

@@ -32,6 +32,15 @@ pub enum Error {
     /// A request that its provider has not signed, or one to no webhook: a stranger is not told which.
     #[error("no inbound webhook has this name, or the request is not signed with its secret")]
     NotSigned,
+    /// Bandwidth sends its password only after this response.
+    #[error("no inbound webhook has this name, or the request is not signed with its secret")]
+    NeedsPassword,
+    /// The customer's own URL did not accept a forwarded request.
+    #[error("any opt-out is recorded, but forwarding the request failed: {0}")]
+    NotForwarded(String),
+    /// There is nothing to resolve.
+    #[error("this number has no such reply waiting for a review")]
+    NoReview,
     /// A secret cannot be kept or opened.
     #[error("webhook secret: {0}")]
     Secret(#[from] SecretError),
@@ -52,8 +61,9 @@ impl Failure for Error {
             Error::NotTheirs => Kind::Forbidden,
             Error::OtherCluster | Error::Secret(_) => Kind::Precondition,
             Error::Full | Error::Busy => Kind::Exhausted,
-            Error::NotReady => Kind::Unavailable,
-            Error::NotSigned => Kind::Unauthenticated,
+            Error::NotReady | Error::NotForwarded(_) => Kind::Unavailable,
+            Error::NoReview => Kind::NotFound,
+            Error::NotSigned | Error::NeedsPassword => Kind::Unauthenticated,
             Error::Change(why) => why.kind(),
             Error::OptOut(why) => why.kind(),
         }

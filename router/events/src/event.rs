@@ -21,6 +21,7 @@ pub enum Kind {
     Violation,
     ProviderStatus,
     ListExpiring,
+    ReviewNeeded,
     /// Events are missing. It is sent whatever the filter.
     Gap,
     /// Something about the stream itself, by its type.
@@ -99,7 +100,7 @@ struct Data<'a> {
 
 impl Kind {
     /// Those that can be asked for.
-    pub const ALL: [Kind; 7] = [
+    pub const ALL: [Kind; 8] = [
         Kind::Suppressed,
         Kind::Released,
         Kind::Check,
@@ -107,6 +108,7 @@ impl Kind {
         Kind::Violation,
         Kind::ProviderStatus,
         Kind::ListExpiring,
+        Kind::ReviewNeeded,
     ];
 
     pub fn as_str(self) -> &'static str {
@@ -118,6 +120,7 @@ impl Kind {
             Kind::Violation => "dnc.compliance.violation",
             Kind::ProviderStatus => "dnc.provider.status",
             Kind::ListExpiring => "dnc.list.expiring",
+            Kind::ReviewNeeded => "dnc.review.needed",
             Kind::Gap => "dnc.stream.gap",
             Kind::Stream(name) => name,
         }
@@ -168,6 +171,10 @@ impl Message {
         hash.update(&self.event.key.to_be_bytes());
         hash.update(&self.event.number.map_or(0, PhoneNumber::to_u64).to_be_bytes());
         hash.update(self.kind().as_bytes());
+        // A receiver that has lost an opt-out may still remember its event.
+        if let Some(resync) = self.event.about.data["resync"].as_str() {
+            hash.update(resync.as_bytes());
+        }
         RequestId(hash.digest128()).to_string()
     }
 
@@ -190,7 +197,7 @@ impl Message {
         let Event { about, number, key } = &self.event;
         let number = number.map(PhoneNumber::text);
         let subject = number.as_ref().map(|text| text.as_str());
-        let is_opt_out = matches!(about.kind, Kind::Suppressed | Kind::Released);
+        let is_opt_out = matches!(about.kind, Kind::Suppressed | Kind::Released | Kind::ReviewNeeded);
         let event = CloudEvent {
             specversion: "1.0",
             id: self.id(),

@@ -39,6 +39,8 @@ pub struct Page {
     pub events: Vec<(u64, Event)>,
     /// Where it ends.
     pub end: Place,
+    /// The opt-outs that were added one at a time, each with the place behind its entry.
+    pub singles: Vec<(u64, Event)>,
 }
 
 // === impl Feed ===
@@ -62,7 +64,9 @@ impl Feed {
             }
             Feed::Shard(_, Topic::Changes) => false,
             Feed::Shard(_, Topic::Violations) => filter.wants(Kind::Violation),
-            Feed::Shard(_, Topic::OptOuts) => filter.wants(Kind::Suppressed) || filter.wants(Kind::Released),
+            Feed::Shard(_, Topic::OptOuts) => {
+                [Kind::Suppressed, Kind::Released, Kind::ReviewNeeded].into_iter().any(|kind| filter.wants(kind))
+            }
         }
     }
 
@@ -97,9 +101,15 @@ impl Feed {
         }
         let FeedPage { begin, end, entries, .. } = read;
         let begin = Place { generation, after: after.map_or(end, |after| after.max(begin).min(end)) };
-        let mut events = Vec::new();
+        let (mut events, mut singles) = (Vec::new(), Vec::new());
         for (last, entry) in entries {
             let of_entry = words::of_entry(entry, &known.catalog);
+            if let [added, rest @ ..] = &of_entry[..]
+                && added.about.kind == Kind::Suppressed
+                && rest.iter().all(|event| event.about.kind == Kind::ReviewNeeded)
+            {
+                singles.push((last, added.clone()));
+            }
             let first = last + 1 - of_entry.len() as u64;
             events.extend((first..).zip(of_entry).filter(|(at, _)| *at > begin.after));
         }
@@ -111,7 +121,29 @@ impl Feed {
             begin,
             end: Place { generation, after: events.last().map_or(begin.after, |(at, _)| *at) },
             events,
+            singles,
         })
+    }
+
+    /// The place before the first event from a time on; `None` if the feed cannot be read now.
+    pub async fn place_at(self, cluster: &SharedCluster, since_ms: u64) -> Option<Place> {
+        let end = self.read(cluster, None, Duration::ZERO, None).await?.end;
+        let (mut low, mut high, mut probe) = (0, end.after, 0);
+        while low < high {
+            let page = self.read(cluster, Some(Place { after: probe, ..end }), Duration::ZERO, None).await?;
+            match page.events.iter().position(|(_, event)| event.about.at_ms >= since_ms) {
+                // If older events have expired, reading from here reports the gap.
+                Some(0) => high = probe,
+                Some(first) => return Some(Place { after: page.events[first - 1].0, ..end }),
+                None if page.events.is_empty() => high = probe.max(page.end.after.min(high)),
+                None => low = page.end.after.min(high),
+            }
+            if page.events.is_empty() {
+                break;
+            }
+            probe = low + (high - low) / 2;
+        }
+        Some(Place { after: high, ..end })
     }
 }
 

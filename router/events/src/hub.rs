@@ -15,7 +15,7 @@ use dnc_core::ids::TenantId;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::Error;
@@ -23,6 +23,7 @@ use crate::cursor::{self, Place};
 use crate::event::Event;
 use crate::feeds::{Feed, Page};
 use crate::filter::Filter;
+use crate::fresh::{Fresh, PATIENCE};
 
 /// How long a shard waits for an event before it answers without one.
 const WAIT: Duration = Duration::from_millis(1_400);
@@ -39,6 +40,9 @@ const BATCH: usize = 64;
 const FEW: usize = 8;
 /// Subscribers that ask shards at a time, for what is not held.
 const READS: usize = 4;
+/// The newest single opt-outs that are kept for subscribers who reconnect, and for each subscriber.
+const FRESH: usize = 4_096;
+const FRESH_EACH: usize = 256;
 
 /// The feeds and subscribers of a router.
 pub struct Hub {
@@ -57,6 +61,7 @@ pub struct Hub {
 struct State {
     rings: Vec<Ring>,
     subscribers: HashMap<u64, Subscriber>,
+    fresh: VecDeque<Arc<Fresh>>,
 }
 
 /// The newest events of a feed.
@@ -76,6 +81,8 @@ struct Subscriber {
     places: BTreeMap<usize, Place>,
     /// Those of them in which it can read on now.
     due: BTreeSet<usize>,
+    /// Its tenant's single opt-outs that may have to go ahead, oldest first.
+    fresh: VecDeque<Arc<Fresh>>,
     wake: Arc<Notify>,
 }
 
@@ -139,8 +146,11 @@ impl Hub {
             (feeds, cursor::tag(&known.catalog))
         });
         let (id, wake) = (self.ids.fetch_add(1, Ordering::Relaxed), Arc::new(Notify::new()));
-        let (filter, places, due) = Default::default();
-        self.state.lock().subscribers.insert(id, Subscriber { tenant, filter, places, due, wake: Arc::clone(&wake) });
+        let (filter, places, due, fresh) = Default::default();
+        self.state
+            .lock()
+            .subscribers
+            .insert(id, Subscriber { tenant, filter, places, due, fresh, wake: Arc::clone(&wake) });
         Ok(Seat { hub: Arc::clone(self), id, wake, turn: 0, reading: JoinSet::new() })
     }
 
@@ -180,6 +190,7 @@ impl Hub {
                 (all.begin, all.events) = (page.end, Vec::new());
             } else {
                 all.events.extend(page.events);
+                all.singles.extend(page.singles);
             }
             if std::mem::replace(&mut all.end, page.end) >= page.end {
                 break;
@@ -193,7 +204,16 @@ impl Hub {
 
 impl State {
     /// Takes what has come in a feed, and wakes those who may want it, or have waited for the feed.
-    fn advance(&mut self, at: usize, feed: Feed, page: Page, held: usize) {
+    fn advance(&mut self, at: usize, feed: Feed, mut page: Page, held: usize) {
+        let singles = page.singles.split_off(page.singles.len().saturating_sub(FRESH_EACH));
+        let fresh = |(after, event)| {
+            let Feed::Shard(shard, _) = feed else { return None };
+            let (place, noticed) = (Place { after, ..page.end }, Instant::now());
+            Some(Arc::new(Fresh { feed: at, shard, place, event, noticed, history: Default::default() }))
+        };
+        let fresh: Vec<Arc<Fresh>> = singles.into_iter().filter_map(fresh).collect();
+        self.fresh.extend(fresh.iter().cloned());
+        self.fresh.drain(..self.fresh.len().saturating_sub(FRESH));
         let ring = &mut self.rings[at];
         let before = ring.head.replace(page.end);
         let tenants: BTreeSet<Option<TenantId>> = page.events.iter().map(|(_, event)| event.about.tenant).collect();
@@ -207,8 +227,11 @@ impl State {
                 if let Some(before) = before.filter(|_| may_want(one) && feed.is_wanted(&one.filter)) {
                     one.places.entry(at).or_insert(before);
                 }
-                if one.places.contains_key(&at) && one.due.insert(at) {
-                    one.wake.notify_one();
+                if one.places.contains_key(&at) {
+                    one.note_fresh(fresh.iter());
+                    if one.due.insert(at) {
+                        one.wake.notify_one();
+                    }
                 }
             }
         }
@@ -229,6 +252,22 @@ impl State {
     }
 }
 
+impl Subscriber {
+    /// Whether it has not reached this place yet.
+    fn is_before(&self, feed: usize, place: Place) -> bool {
+        self.places.get(&feed).is_some_and(|own| own.generation == place.generation && *own < place)
+    }
+
+    fn note_fresh<'f>(&mut self, all: impl Iterator<Item = &'f Arc<Fresh>>) {
+        for fresh in all {
+            if fresh.event.is_for(self.tenant) && self.is_before(fresh.feed, fresh.place) {
+                self.fresh.push_back(Arc::clone(fresh));
+            }
+        }
+        self.fresh.drain(..self.fresh.len().saturating_sub(FRESH_EACH));
+    }
+}
+
 // === impl Ring ===
 
 impl Ring {
@@ -243,6 +282,7 @@ impl Ring {
             begin: place,
             end: last.map_or(head, |(after, _)| Place { after: *after, ..head }),
             events,
+            singles: Vec::new(),
         })
     }
 }
@@ -259,13 +299,42 @@ impl Seat {
     /// Wants these events from now on; or from these places on.
     pub fn set(&mut self, filter: Arc<Filter>, places: Option<Vec<Place>>) {
         self.reading = JoinSet::new();
+        let State { subscribers, fresh, .. } = &mut *self.hub.state.lock();
+        let one = subscribers.get_mut(&self.id).expect("it is there while it has its seat");
+        if let Some(places) = places {
+            (one.places, one.fresh) = (places.into_iter().enumerate().collect(), VecDeque::new());
+            one.note_fresh(fresh.iter());
+        }
+        one.due = one.places.keys().copied().collect();
+        one.filter = filter;
+    }
+
+    /// The newest single opt-out that it wants, and that has waited long enough for its turn.
+    pub fn take_fresh(&self) -> Option<Arc<Fresh>> {
         self.with(|one, _| {
-            if let Some(places) = places {
-                one.places = places.into_iter().enumerate().collect();
+            loop {
+                let ripe = one.fresh.partition_point(|fresh| fresh.noticed.elapsed() >= PATIENCE);
+                let fresh = one.fresh.remove(ripe.checked_sub(1)?)?;
+                if one.is_before(fresh.feed, fresh.place) && one.filter.takes(&fresh.event) {
+                    return Some(fresh);
+                }
             }
-            one.due = one.places.keys().copied().collect();
-            one.filter = filter;
-        });
+        })
+    }
+
+    /// Whether it has not reached this place of a feed yet.
+    pub fn is_before(&self, feed: usize, place: Place) -> bool {
+        self.with(|one, _| one.is_before(feed, place))
+    }
+
+    /// How many events it is behind in the shards' feeds, including those that it does not want.
+    pub fn backlog(&self) -> u64 {
+        self.with(|one, rings| {
+            let is_read =
+                |at: usize| self.hub.feeds()[at] != Feed::Syncs && self.hub.feeds()[at].is_wanted(&one.filter);
+            let behind = |(at, place): (&usize, &Place)| Some(rings[*at].head?.after.saturating_sub(place.after));
+            one.places.iter().filter(|(at, _)| is_read(**at)).filter_map(behind).sum()
+        })
     }
 
     /// Waits until it can read on in some feed, and reads what it wants. The page counts once it is [`Seat::passed`].
@@ -337,7 +406,7 @@ impl Seat {
     }
 
     fn with<T>(&self, work: impl FnOnce(&mut Subscriber, &[Ring]) -> T) -> T {
-        let State { rings, subscribers } = &mut *self.hub.state.lock();
+        let State { rings, subscribers, .. } = &mut *self.hub.state.lock();
         work(subscribers.get_mut(&self.id).expect("it is there while it has its seat"), rings)
     }
 }

@@ -15,8 +15,10 @@ mod error;
 mod event;
 mod feeds;
 mod filter;
+mod fresh;
 mod hub;
 mod options;
+mod reviews;
 mod subscription;
 pub mod telemetry;
 #[cfg(test)]
@@ -42,6 +44,7 @@ use self::event::Kind;
 pub use self::event::Message;
 use self::hub::Hub;
 pub use self::options::EventOptions;
+pub use self::reviews::Reviews;
 use self::subscription::Terms;
 pub use self::subscription::{Closing, Subscription};
 pub use self::violations::Violations;

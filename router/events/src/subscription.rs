@@ -18,6 +18,7 @@ use crate::cursor::{self, Place};
 use crate::event::{Event, Kind, Message, Severity};
 use crate::feeds::Page;
 use crate::filter::Filter;
+use crate::fresh::Overtaking;
 use crate::hub::Seat;
 use crate::{Error, Events, Taps, telemetry};
 
@@ -48,6 +49,7 @@ pub struct Subscription {
     source: Arc<str>,
     filter: Arc<Filter>,
     batch: Option<Batch>,
+    overtaking: Overtaking,
     checks: Option<Listener>,
     /// Until when all that was sent takes at its rate.
     busy_until: Instant,
@@ -93,6 +95,7 @@ impl Subscription {
             taps: events.taps.clone(),
             filter: Arc::default(),
             batch: None,
+            overtaking: Overtaking::default(),
             checks: None,
             busy_until: now,
             bookmark_at: now + BOOKMARK,
@@ -124,7 +127,18 @@ impl Subscription {
         let listen = || self.checks.take().unwrap_or_else(|| self.taps.listen(self.terms.tenant));
         self.checks = filter.wants(Kind::Check).then(listen);
         (self.filter, self.batch) = (Arc::new(filter), None);
+        self.overtaking = Overtaking::default();
         self.seat.set(Arc::clone(&self.filter), places);
+    }
+
+    /// The most durable events that wait for it.
+    pub(crate) fn backlog(&self) -> u64 {
+        self.seat.backlog()
+    }
+
+    /// An event from elsewhere as one of its messages, if its filter takes it.
+    pub(crate) fn adopt(&self, event: Event) -> Option<Message> {
+        self.filter.takes(&event).then(|| self.message(event))
     }
 
     /// Something about the stream itself. `data` is an object.
@@ -174,18 +188,27 @@ impl Subscription {
         }
     }
 
-    /// The next event of the batch, if its rate allows one. A batch that is left has an event.
+    /// The next event that goes ahead, or else of the batch, if its rate allows one. A batch that is left has an event.
     fn durable(&mut self, now: Instant) -> Option<Event> {
         let may_send = self.wait(now).is_zero();
-        let batch = self.batch.as_mut()?;
-        let next = if may_send { batch.events.pop_front() } else { None };
-        if batch.events.is_empty() {
-            self.seat.passed(batch.feed, batch.end, true);
-            self.batch = None;
-        } else if let Some((after, _)) = next {
-            self.seat.passed(batch.feed, Place { after, ..batch.end }, false);
+        self.overtaking.update(&self.seat, &self.cluster, &self.filter);
+        let mut next = if may_send { self.overtaking.next(&self.seat) } else { None };
+        while next.is_none() {
+            let batch = self.batch.as_mut()?;
+            let (feed, end) = (batch.feed, batch.end);
+            let popped = if may_send { batch.events.pop_front() } else { None };
+            if batch.events.is_empty() {
+                self.seat.passed(feed, end, true);
+                self.batch = None;
+            } else if let Some((after, _)) = popped {
+                self.seat.passed(feed, Place { after, ..end }, false);
+            }
+            let (after, event) = popped?;
+            let was_sent = event.about.kind != Kind::Gap && self.overtaking.was_sent(feed, Place { after, ..end });
+            next = (!was_sent).then_some(event);
         }
-        next.map(|(_, event)| event).inspect(|_| self.spend(now))
+        self.spend(now);
+        next
     }
 
     /// The next check, or how many were left out. They leave half of a burst to durable events.

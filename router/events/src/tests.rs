@@ -21,7 +21,8 @@ pub fn events(fake: &Fake, options: &EventOptions) -> Events {
 /// Opt-outs of some lines of an area, in one entry of one shard.
 pub fn publish(fake: &Fake, tenant: TenantId, area: u32, lines: std::ops::Range<u32>) {
     let (scope, origin, state) = (Scope::Tenant, Origin::Consumer, OptOutState::Added);
-    let change = OptOutChange { tenant, registry: RegistryId(2), scope, origin, expires_ms: None, state };
+    let change =
+        OptOutChange { tenant, registry: RegistryId(2), scope, origin, expires_ms: None, state, others_remain: None };
     let mut entry = FeedEntry { at_ms: 1_000, items: Vec::new() };
     lines.for_each(|line| entry.add(change.clone(), number(&format!("{area}555{line:04}")), RequestId(line.into())));
     fake.publish(ShardId(area % 16), entry);
@@ -228,6 +229,51 @@ async fn a_list_that_expires_soon_is_one_event_a_day_however_many_routers_notice
     }
     assert_eq!((each(&got, "/data/registry"), &got[0]["data"]["stale_in_days"]), (vec!["federal"], &json!(7)));
     routers.iter().for_each(tokio::task::JoinHandle::abort);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_opt_out_overtakes_a_backlog_behind_its_own_numbers_events_and_a_reconnect_loses_nothing() {
+    let fake = Fake::upgraded();
+    let events = events(&fake, &EventOptions::default());
+    let mut subscription = subscribe(&events, Role::Telephony, json!({}), "").await;
+    publish(&fake, DEFAULT_TENANT_ID, 201, 0..500);
+    let mut seen = std::collections::BTreeSet::new();
+    for _ in 0..210 {
+        seen.insert(subscription.next().await.id());
+    }
+    // The number has an event at the end of the backlog.
+    let (scope, origin, state) = (Scope::Tenant, Origin::Consumer, OptOutState::Added);
+    let (tenant, registry) = (DEFAULT_TENANT_ID, RegistryId(2));
+    let change = OptOutChange { tenant, registry, scope, origin, expires_ms: None, state, others_remain: None };
+    let mut entry = FeedEntry { at_ms: 2_000, items: Vec::new() };
+    entry.add(change, number("2015550499"), RequestId(7_000));
+    fake.publish(ShardId(201 % 16), entry);
+    let (began, mut own) = (Instant::now(), Vec::new());
+    while own.len() < 2 {
+        let message = subscription.next().await;
+        seen.insert(message.id());
+        if message.event.number == Some(number("2015550499")) {
+            own.push(message);
+        }
+    }
+    assert_eq!(own.iter().map(|message| message.event.key).collect::<Vec<_>>(), [499, 7_000]);
+    assert!(began.elapsed() < Duration::from_secs(3), "two events at 100 a minute took {:?}", began.elapsed());
+
+    let (rest, _) = all(&mut subscription).await;
+    assert_eq!(seen.len() + rest.len(), 501, "without a reconnect, each event comes once");
+    let (again, _) = all(&mut subscribe(&events, Role::Admin, json!({}), &own[1].cursor).await).await;
+    seen.extend(each(&again, "/id").into_iter().map(String::from));
+    assert_eq!(seen.len(), 501);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_time_is_found_in_a_feed() {
+    let fake = Fake::upgraded();
+    publish(&fake, DEFAULT_TENANT_ID, 201, 0..5);
+    let feed = feeds::Feed::Shard(ShardId(201 % 16), dnc_core::feed::Topic::OptOuts);
+    for (since_ms, after) in [(0, 0), (1_000, 0), (1_001, 5)] {
+        assert_eq!(feed.place_at(&fake.shared(), since_ms).await.map(|place| place.after), Some(after));
+    }
 }
 
 #[test]

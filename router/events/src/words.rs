@@ -5,12 +5,13 @@ use std::sync::Arc;
 use dnc_clock::time;
 use dnc_core::catalog::Catalog;
 use dnc_core::feed::{FeedEntry, Item, OptOutChange, OptOutState, Violation};
-use dnc_core::ids::TenantId;
+use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::registry::{ExpiryNotice, Outcome, Registry, RegistryKind, SyncRecord};
 use dnc_core::suppression::Origin;
 use dnc_core::verdict::{Judgement, Verdict};
-use dnc_optouts::suppress::shown_scope;
+use dnc_optouts::suppress::{self, shown_scope};
+use dnc_proto::v1;
 use serde_json::json;
 
 use crate::event::{About, Event, Kind, Severity};
@@ -57,12 +58,30 @@ fn opt_out(change: &OptOutChange, at_ms: u64, catalog: &Catalog) -> About {
     let (kind, severity) = match (change.state, change.origin) {
         (OptOutState::Added, Origin::Consumer) => (Kind::Suppressed, Severity::High),
         (OptOutState::Added, Origin::Company) => (Kind::Suppressed, Severity::Medium),
+        (OptOutState::NeedsReview, _) => (Kind::ReviewNeeded, Severity::High),
         (state, _) => {
+            data["still_suppressed"] = change.others_remain.into();
             data["expired"] = (state == OptOutState::Expired).into();
             (Kind::Released, Severity::Medium)
         }
     };
     About { kind, tenant: Some(change.tenant), severity, providers: Vec::new(), at_ms, data }
+}
+
+/// The event for an active opt-out in a resync.
+pub fn of_resync(entry: &v1::Suppression, tenant: TenantId, resync: RequestId) -> Option<Event> {
+    let data = json!({
+        "registry": entry.registry,
+        "scope": entry.scope,
+        "origin": entry.origin,
+        "expires_at": Some(&entry.expires_at).filter(|end| !end.is_empty()),
+        "resync": resync.to_string(),
+    });
+    let severity = if entry.origin == Origin::Consumer.as_str() { Severity::High } else { Severity::Medium };
+    let at_ms = suppress::time("added_at", &entry.added_at).ok()?;
+    let about = About { kind: Kind::Suppressed, tenant: Some(tenant), severity, providers: Vec::new(), at_ms, data };
+    let (number, id) = (PhoneNumber::parse(&entry.phone_number).ok()?, entry.suppression_id.parse::<RequestId>().ok()?);
+    Some(Event { about: Arc::new(about), number: Some(number), key: id.0 })
 }
 
 fn violation(violation: Violation, catalog: &Catalog) -> Event {

@@ -158,10 +158,17 @@ impl State {
         self
     }
 
+    /// Whether the search for a predecessor has finished.
+    pub fn has_looked(&self) -> bool {
+        self.looked.as_ref().is_none_or(CancellationToken::is_cancelled)
+    }
+
     /// Whether this router has finished starting.
     pub fn is_ready(&self) -> bool {
-        let has_looked = self.looked.as_ref().is_none_or(CancellationToken::is_cancelled);
-        has_looked && dnc_cluster::can_answer(&self.cluster.known().catalog) && self.cluster.knows_time() && self.audit.is_ready()
+        self.has_looked()
+            && dnc_cluster::can_answer(&self.cluster.known().catalog)
+            && self.cluster.knows_time()
+            && self.audit.is_ready()
     }
 
     /// Sets the address under which this router claims syncs.

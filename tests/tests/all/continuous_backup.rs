@@ -135,6 +135,15 @@ async fn a_partial_restore_says_what_it_lacks_and_never_undoes_an_erasure_or_a_r
         .create_key(v1::CreateKeyRequest { name: "old".into(), role: "reader".into(), ..Default::default() })
         .await?;
     cli(&cluster, &["rollout", "set", "federal", "shadow"]).await?;
+    // Its ID has no time in it, like the one that an Idempotency-Key stands for.
+    let twice = numbers.own[0][4];
+    let removal = v1::RemoveSuppressionRequest {
+        phone_number: twice.to_string(),
+        reason: "asked to be called".into(),
+        request_id: "3f0c1f6e-6c1d-4b7a-9d55-0d7e5b1c2a90".into(),
+        ..Default::default()
+    };
+    admin.add_suppression(addition(twice)).await?;
     let full = succeed(dnc(&cluster, &["create", &place])).await?;
     let (name, source) = (full["backup"]["name"].as_str().context("a name")?, full["backup"]["cluster_id"].to_string());
     let source = source.trim_matches('"');
@@ -142,6 +151,8 @@ async fn a_partial_restore_says_what_it_lacks_and_never_undoes_an_erasure_or_a_r
     admin.add_suppression(addition(early)).await?;
     let time = cluster.wait_backed_up().await?.to_string();
     cli(&cluster, &["suppress", "remove", &early.to_string(), "--reason", "mistake", "--removed-by", "tests"]).await?;
+    admin.remove_suppression(removal.clone()).await?;
+    admin.add_suppression(addition(twice)).await?;
     cli(&cluster, &["erase", &erased.to_string()]).await?;
     cli(&cluster, &["key", "revoke", &key.key.context("a key")?.id]).await?;
     cluster.wait_backed_up().await?;
@@ -184,6 +195,9 @@ async fn a_partial_restore_says_what_it_lacks_and_never_undoes_an_erasure_or_a_r
     let done = restore(&cluster, &[name]).await?;
     ensure!(done["later_changes_through"].is_string(), "{done}");
     ensure!(verdicts(&cluster, [early, late]).await? == [RESTORED; 2]);
+    admin.add_suppression(addition(twice)).await?;
+    let replayed = admin.remove_suppression(removal.clone()).await?;
+    ensure!((replayed.removed, replayed.kept) == (1, 1), "{replayed:?}");
     let done = restore(&cluster, &["--latest", "--confirm"]).await?;
     ensure!(done["later_changes_through"].is_null(), "{done}");
     let (listed, is_clear) = (Verdict::Listed, Verdict::Clear);
@@ -194,6 +208,7 @@ async fn a_partial_restore_says_what_it_lacks_and_never_undoes_an_erasure_or_a_r
     // A damaged segment widens the window, and a missing list clears nobody.
     start_again(&mut cluster).await?;
     std::fs::write(&segments[before_late], b"damaged")?;
+    ensure!(refused(dnc(&cluster, &["verify", &place, name])).await?.contains("of its change log is corrupt"));
     lists
         .iter()
         .filter(|list| list.parent().is_some_and(|it| it.ends_with("lists")))
@@ -201,6 +216,8 @@ async fn a_partial_restore_says_what_it_lacks_and_never_undoes_an_erasure_or_a_r
     let done = restore(&cluster, &["--latest", "--confirm"]).await?;
     ensure!(done["complete_through"].as_str().context("a time")?.parse::<jiff::Timestamp>()? < late_at, "{done}");
     ensure!(["cannot be read", "registry suers"].iter().all(|note| done["notes"].to_string().contains(note)), "{done}");
+    let replayed = admin.remove_suppression(removal).await?;
+    ensure!((replayed.removed, replayed.kept) == (1, 1), "{replayed:?}");
     let found = verdicts(&cluster, [litigator, clear]).await?;
     ensure!(found[0] == Verdict::Unknown(Cause::NotCovered), "{found:?}");
     cluster.passed()

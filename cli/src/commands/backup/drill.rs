@@ -93,6 +93,10 @@ impl Drill {
         let (key, admin_key_file) = (dnc_router::generate_api_key(), directory.join("admin.key"));
         std::fs::write(&admin_key_file, key.expose()).context("failed to write the temporary cluster's key")?;
         let key_file = self.backup_key_file.clone().unwrap_or(configured.backup.key_file);
+        if !key_file.as_os_str().is_empty() {
+            std::fs::File::open(&key_file)
+                .with_context(|| format!("failed to read the backup key file {}", key_file.display()))?;
+        }
         let options = Options {
             is_drill: true,
             authentication: AuthenticationMode::Required,
@@ -169,7 +173,7 @@ fn print(report: &Report) -> Result<()> {
     output::line(match report.passed {
         true => "the drill passed: the restored data is the same as the running cluster's",
         false => {
-            "THE DRILL FAILED: the restored data differs; see dnc doctor, and create a full backup: dnc backup create"
+            "THE DRILL FAILED: the restored data differs; see the notes above and dnc doctor, and create a full backup: dnc backup create"
         }
     })
 }

@@ -151,7 +151,13 @@ pub async fn run(asked: BackupArgs) -> Result<ExitCode> {
                 RestoreBackupRequest { place, name, confirm, latest, until, cluster_id, with_keys, enforce_rollouts };
             let done = client(&caller)?.restore_backup(asked, |now| bar.show(&now)).await;
             bar.finish();
-            print(&done.map_err(explain).context("failed to restore the backup")?, "restored", caller.output)?;
+            print(
+                &done.map_err(explain).context(
+                    "failed to restore the backup (if the restore was interrupted, run the same command again)",
+                )?,
+                "restored",
+                caller.output,
+            )?;
         }
         Act::Drill(drill) => return drill.run(&bar).await,
         Act::StartFresh { caller } => {
@@ -211,7 +217,8 @@ fn restored(done: &BackupResult) -> Vec<String> {
     let through = if done.complete_through.is_empty() { began_at } else { &done.complete_through };
     let mut lines = Vec::new();
     if done.replayed_changes > 0 {
-        lines.push(format!("changes of opt-outs and exemptions replayed: {}", output::thousands(done.replayed_changes)));
+        lines
+            .push(format!("changes of opt-outs and exemptions replayed: {}", output::thousands(done.replayed_changes)));
     }
     if done.restored_keys > 0 {
         lines.push(format!("API keys restored: {}", output::thousands(done.restored_keys)));
@@ -260,7 +267,7 @@ fn table(BackupList { backups, change_logs }: &BackupList) -> Result<()> {
     output::table(&["NAME", "STATE", "STARTED", "REVISION", "SHARDS", "BYTES", "CLUSTER", "PROBLEM"], &rows)?;
     change_logs.iter().try_for_each(|log| {
         let (cluster, through) = (plain(&log.cluster_id), plain(&log.complete_through));
-        output::line(format_args!("the change log of cluster {cluster} is complete through {through}"))
+        output::line(format_args!("the change log of cluster {cluster} was written through {through}"))
     })
 }
 

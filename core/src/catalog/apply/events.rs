@@ -15,6 +15,9 @@ impl Catalog {
         webhook: Webhook,
     ) -> Result<Decision, Refusal> {
         check_name(&name)?;
+        if webhook.has_options() {
+            self.check_level(crate::release::TENANT_ISOLATION)?;
+        }
         let mut changed = self.tenant_for_events(tenant)?;
         match changed.webhooks.get(&name) {
             Some(known) if *known == webhook => {}

@@ -351,10 +351,13 @@ pub fn parse_journal(key: &[u8]) -> Result<Position, ShardError> {
 }
 
 /// A cell.
-pub fn cell(name: CellName) -> [u8; 2] {
+pub fn cell(name: CellName) -> Vec<u8> {
     match name {
-        CellName::AuditHead => [CELL, b'a'],
-        CellName::Deliveries => [CELL, b'd'],
+        CellName::AuditHead => vec![CELL, b'a'],
+        CellName::Deliveries => vec![CELL, b'd'],
+        CellName::Parked(webhook) => Key::of(CELL).byte(b'p').u128(webhook.0).0,
+        CellName::DeliveryLog(webhook) => Key::of(CELL).byte(b'l').u128(webhook.0).0,
+        CellName::InboundActivity => vec![CELL, b'i'],
     }
 }
 

@@ -47,12 +47,18 @@ fn cluster(backups: &[Manifest], catalog: &Catalog) -> Result<String, Error> {
     }
     let describe = |id: &&String| {
         let newest = others().find(|backup| backup.cluster_id == **id).map_or("", |backup| &backup.name);
-        format!("{id} (newest backup: {newest})")
+        let later = successor(backups, id).map(|later| format!("; replaced by {later}, which has later changes"));
+        format!("{id} (newest backup: {newest}{})", later.unwrap_or_default())
     };
     Err(no_choice(match found.iter().map(describe).collect::<Vec<_>>().join(", ") {
         none if none.is_empty() => "this location has no complete backup of another cluster".into(),
         all => format!("choose the cluster to restore with --cluster (cluster_id); this location has backups of {all}"),
     }))
+}
+
+/// The newest cluster that was restored from this one, or started in its place.
+pub fn successor<'a>(backups: &'a [Manifest], cluster_id: &String) -> Option<&'a str> {
+    backups.iter().find(|backup| backup.replaced.contains(cluster_id)).map(|backup| backup.cluster_id.as_str())
 }
 
 fn too_early(backup: &Manifest) -> Error {
@@ -105,7 +111,7 @@ mod tests {
         assert!(chosen(&shared, &[], Target::Latest).is_err_and(|why| why.contains("--cluster")));
         assert!(chosen(&shared[..1], &[1], Target::Latest).is_err());
         let replaced = [of(2, 3, &[1]), of(1, 2, &[])];
-        assert!(chosen(&replaced, &[1], Target::Latest).is_err());
+        assert!(chosen(&replaced, &[1], Target::Latest).is_err_and(|why| why.contains("02, which has later changes")));
         assert_eq!(chosen(&replaced, &[1, 2], Target::Latest), Ok("2-3".into()));
     }
 }

@@ -59,7 +59,7 @@ pub enum Error {
     /// It is encrypted with a key that is not here.
     #[error(
         "the backup is encrypted with key {0}, which this router does not have: add it to the file set in \
-         backup.key_file"
+         backup.key_file (for a drill: --backup-key-file)"
     )]
     NoKey(String),
     /// The router's own keys cannot be read.
@@ -73,6 +73,17 @@ pub enum Error {
         /// What is wrong with it.
         why: String,
     },
+    /// The backup is intact, but cannot be continued to the present.
+    #[error(
+        "the backup is intact, but file {file} of its change log is corrupt, so a restore is complete only through \
+         {complete_through}; create a new full backup: dnc backup create"
+    )]
+    ChangeLogDamaged {
+        /// The first corrupt file.
+        file: String,
+        /// The time.
+        complete_through: String,
+    },
     /// Something else is under way.
     #[error("this router is already creating, verifying or restoring a backup; retry when that has finished")]
     Busy,
@@ -84,7 +95,7 @@ pub enum Error {
     Restoring,
     /// Its backup would hide the predecessor's, and there is nothing to confirm.
     #[error(
-        "this cluster replaces another one and is not restored yet: run `dnc backup restore --latest`, or `dnc backup start-fresh`"
+        "this cluster replaces another one and is not restored yet: run `dnc backup restore LOCATION --latest --with-keys`, or `dnc backup start-fresh`"
     )]
     AwaitingRestore,
     /// No single backup fits the request.
@@ -158,6 +169,7 @@ impl Failure for Error {
             | Error::NoKey(_)
             | Error::Keys(_)
             | Error::Damaged { .. }
+            | Error::ChangeLogDamaged { .. }
             | Error::Restoring
             | Error::AwaitingRestore
             | Error::NoChoice(_)

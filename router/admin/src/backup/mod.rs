@@ -38,6 +38,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore};
 use tokio_util::sync::CancellationToken;
 
+use self::change_log::{ChangeLog, Replay};
 pub use self::continuous::{BackupStatus, ContinuousBackup};
 pub use self::error::Error;
 use self::manifest::Manifest;
@@ -106,12 +107,14 @@ impl Backups {
         verify::list(&store).await
     }
 
-    /// Compares a backup with its checksums.
+    /// Compares a backup and the change log after it with their checksums.
     pub async fn verify(&self, place: &str, name: &str, progress: &Progress) -> Result<v1::BackupResult, Error> {
         let work = async {
             let store = Store::open(place, &self.lists.sync).await?;
             let manifest = verify::manifest(&store, name).await?;
             verify::run(&store, &manifest, progress).await?;
+            let log = ChangeLog::new(&store.with_keys(&self.schedule).await?, &manifest.cluster_id);
+            Replay::verify(log, &manifest, progress).await?;
             Ok(manifest)
         };
         let manifest = self.bounded("verify", progress, work).await?;

@@ -60,12 +60,19 @@ impl Plan {
         progress: &Progress,
     ) -> Result<Plan, Error> {
         let target = target(request)?;
-        let mut backups = if target == Target::Backup { Vec::new() } else { verify::complete(store).await? };
+        let mut backups = verify::complete(store).await?;
         let manifest = match request.name.as_str() {
             "" => choose::backup(backups.clone(), current, &request.cluster_id, target)?,
             name => verify::manifest(store, name).await?,
         };
         choose::check(&manifest, &request.cluster_id, target)?;
+        let own = current.founding.as_ref().map(|founding| format!("{:032x}", founding.cluster));
+        let successor = choose::successor(&backups, &manifest.cluster_id).filter(|id| Some(*id) != own.as_deref()).map(|id| {
+            format!(
+                "cluster {id} replaced this backup's cluster, and its opt-outs are NOT restored; if it is the cluster that you \
+                 lost, do not confirm, and restore into a new cluster with --cluster {id}"
+            )
+        });
         backups.retain(|other| other.cluster_id == manifest.cluster_id && other.name != manifest.name);
         backups.insert(0, manifest.clone());
         store.check_key(&manifest)?;
@@ -87,7 +94,7 @@ impl Plan {
                 Target::Latest => backup.within(b"latest"),
             },
             complete_through_ms: replay.complete_through_ms.min(kept.incomplete_after_ms.unwrap_or(u64::MAX)),
-            notes: std::mem::take(&mut replay.notes),
+            notes: successor.into_iter().chain(std::mem::take(&mut replay.notes)).collect(),
             store: store.clone(),
             target,
             manifest,

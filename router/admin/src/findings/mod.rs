@@ -30,7 +30,7 @@ pub struct Facts<'a> {
     pub audit: Option<&'a v1::AuditStatus>,
     /// The state of this router's backup location.
     pub backup: &'a BackupStatus,
-    /// The webhooks that are failing or paused.
+    /// The webhooks of all tenants.
     pub webhooks: &'a [(TenantId, v1::Webhook)],
     /// The cluster's date.
     pub today: Date,

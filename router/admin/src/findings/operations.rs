@@ -112,7 +112,7 @@ fn backups(facts: &Facts<'_>) -> Vec<Finding> {
     let others: Vec<&str> = status.other_clusters.iter().filter(is_unknown).map(String::as_str).collect();
     if !others.is_empty() {
         let message = format!("the backup location also has backups of cluster {}", others.join(", "));
-        let fix = "if this cluster replaces that one, restore it before you load anything: dnc backup restore LOCATION --latest";
+        let fix = "if this cluster replaces that one, restore it before you load anything: dnc backup restore LOCATION --latest --with-keys";
         found.push(Finding::new(Warning, "other_cluster_backups", message, fix));
     }
     found

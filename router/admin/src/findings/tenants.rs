@@ -1,44 +1,36 @@
 //! Findings about tenants: their settings, rollouts, webhooks and API keys.
 
 use dnc_core::access::{KeyRecord, Permission, Principal};
-use dnc_core::tenant::Tenant;
+use dnc_core::ids::TenantId;
+use dnc_core::tenant::{DEFAULT_TENANT_ID, Tenant};
+use dnc_proto::v1;
 
 use super::Severity::{Critical, Info, Warning};
 use super::{DAY_MS, Facts, Finding};
 
 /// How long before its end a key is reported.
 const KEY_NOTICE_MS: u64 = 14 * DAY_MS;
+/// The age of a webhook's backlog from which it is reported.
+const MAX_BACKLOG_MS: u64 = 900_000;
 
 /// The findings about the client's tenant, or about all.
 pub fn all(facts: &Facts<'_>, by: &Principal) -> Vec<Finding> {
     let mut found = Vec::new();
     let is_visible = |tenant| by.tenant.is_none() || by.tenant == tenant;
+    // Without it, a cluster-wide key's command would change the default tenant.
+    let flag = |id: TenantId| match facts.catalog.tenants.get(&id) {
+        Some(tenant) if by.tenant.is_none() && id != DEFAULT_TENANT_ID => format!(" --tenant {}", tenant.name),
+        _ => String::new(),
+    };
     for tenant in facts.catalog.tenants.values().filter(|tenant| is_visible(Some(tenant.id))) {
-        found.extend(settings(facts, tenant, by.tenant.is_some()));
+        found.extend(settings(facts, tenant, by.tenant.is_some(), &flag(tenant.id)));
     }
     for (tenant, webhook) in facts.webhooks.iter().filter(|(tenant, _)| is_visible(Some(*tenant))) {
-        let name = &webhook.name;
-        let finding = match webhook.state.as_str() {
-            "failing" => {
-                let message = format!(
-                    "webhook {name} has been failing since {}: its events are not delivered",
-                    webhook.failing_since
-                );
-                Finding::new(
-                    Critical,
-                    "webhook_failing",
-                    message,
-                    "see why with dnc webhook list, and fix the receiver",
-                )
-            }
-            _ => Finding::new(
-                Warning,
-                "webhook_paused",
-                format!("webhook {name} is paused: its events are not delivered"),
-                format!("resume it: dnc webhook resume {name}"),
-            ),
-        };
-        found.push(finding.about(Some(*tenant), name));
+        found.extend(
+            of_webhook(webhook, facts.now_ms, &flag(*tenant))
+                .into_iter()
+                .map(|finding| finding.about(Some(*tenant), &webhook.name)),
+        );
     }
     if by.roles().any(|role| role.permissions().contains(&Permission::Keys)) {
         let keys = facts.catalog.keys.all.values().filter(|key| is_visible(key.tenant));
@@ -47,7 +39,7 @@ pub fn all(facts: &Facts<'_>, by: &Principal) -> Vec<Finding> {
     found
 }
 
-fn settings(facts: &Facts<'_>, tenant: &Tenant, is_own: bool) -> Vec<Finding> {
+fn settings(facts: &Facts<'_>, tenant: &Tenant, is_own: bool, flag: &str) -> Vec<Finding> {
     let mut found = Vec::new();
     if tenant.options.suspended.is_some() {
         let message = format!("tenant {} is suspended: its checks are rejected", tenant.name);
@@ -68,7 +60,7 @@ fn settings(facts: &Facts<'_>, tenant: &Tenant, is_own: bool) -> Vec<Finding> {
                 Warning,
                 "rollout_not_enforced",
                 message,
-                format!("enforce it: dnc rollout set {name} enforce"),
+                format!("enforce it: dnc rollout set {name} enforce{flag}"),
             )
             .about(Some(tenant.id), name),
         );
@@ -93,4 +85,54 @@ fn expiring(keys: Vec<&KeyRecord>, now_ms: u64) -> Vec<Finding> {
             .about(key.tenant, &key.name)
     };
     ending.into_iter().filter(|key| !succeeded.contains(&identity(key))).map(finding).collect()
+}
+
+fn of_webhook(webhook: &v1::Webhook, now_ms: u64, flag: &str) -> Vec<Finding> {
+    let (name, mut found) = (&webhook.name, Vec::new());
+    let mut add = |applies: bool, severity, code, what: String, fix: String| {
+        found.extend(applies.then(|| Finding::new(severity, code, format!("webhook {name} {what}"), fix)));
+    };
+    let ms = |time: &str| dnc_optouts::suppress::time("time", time).ok();
+    let log = format!("see why with dnc webhook log {name}{flag}");
+    let what = format!("has been failing since {}: its events are not delivered", webhook.failing_since);
+    add(webhook.state == "failing", Critical, "webhook_failing", what, format!("{log}, and fix the receiver"));
+    let what = "is paused: its events are not delivered".into();
+    add(
+        webhook.state == "paused",
+        Warning,
+        "webhook_paused",
+        what,
+        format!("resume it: dnc webhook resume {name}{flag}"),
+    );
+    let what = format!("has parked events that its receiver rejects: {}", webhook.parked);
+    add(
+        webhook.parked > 0,
+        Warning,
+        "webhook_parked",
+        what,
+        format!("{log}; fix the receiver, or use dnc webhook skip {name}{flag}"),
+    );
+    let what = "has missed opt-out events, so its receiver may lack opt-outs".into();
+    add(
+        !webhook.missed_events_at.is_empty(),
+        Critical,
+        "webhook_missed_events",
+        what,
+        format!("send them all again: dnc webhook resync {name}{flag}"),
+    );
+    let is_behind = webhook.state == "active"
+        && ms(&webhook.backlog_since).is_some_and(|since_ms| since_ms + MAX_BACKLOG_MS < now_ms);
+    let what = format!("is still sending events from {}", webhook.backlog_since);
+    add(
+        is_behind,
+        Warning,
+        "webhook_backlog",
+        what,
+        "wait, or make the receiver faster; new single opt-outs go first".into(),
+    );
+    let is_refusing = ms(&webhook.last_refusal_at).is_some_and(|at_ms| at_ms + DAY_MS > now_ms)
+        && ms(&webhook.last_refusal_at) > ms(&webhook.last_message_at);
+    let what = format!("rejected its last request at {}, so opt-outs may be lost", webhook.last_refusal_at);
+    add(is_refusing, Warning, "inbound_refused", what, format!("see why with dnc webhook list{flag}"));
+    found
 }

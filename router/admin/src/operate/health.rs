@@ -117,7 +117,7 @@ fn awaited(picture: &ClusterSnapshot) -> Option<Problem> {
              are made"
         ),
         advice:
-            "restore it: dnc backup restore LOCATION --latest; or, if this cluster does not need its data: dnc backup \
+            "restore it: dnc backup restore LOCATION --latest --with-keys; or, if this cluster does not need its data: dnc backup \
             start-fresh"
                 .into(),
     })

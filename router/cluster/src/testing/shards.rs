@@ -121,6 +121,12 @@ impl Shards {
                 page.entries.retain(|(end, _)| after.is_some_and(|after| *end > after.max(page.begin)));
                 Some(ShardAnswer::Feed(page))
             }
+            ShardQuery::NumberEvents { tenant, number, through } => {
+                let (_, feed) = self.feeds.iter().find(|(of, _)| *of == (shard, Topic::OptOuts))?;
+                let entries = feed.entries.iter().filter(|(end, _)| end <= through);
+                let entries = entries.flat_map(|(end, entry)| entry.of_number(*end, *tenant, *number)).collect();
+                Some(ShardAnswer::Feed(FeedPage { entries, ..FeedPage::default() }))
+            }
             ShardQuery::Past(PastQuery { tenant, numbers, versions }) => {
                 let blocks = |version: VersionId| self.versions.get(&(shard, version));
                 let past = |number: &PhoneNumber| {

@@ -1,41 +1,44 @@
-//! Sends the events of one webhook. Those of a number go one after the other, and none is given up: what is not taken in a day pauses
-//! the webhook, which goes on from there when it is resumed.
+//! Sends the events of one webhook, and saves how far it has come. None is given up unless a user skips it: a target that accepts nothing
+//! for a day pauses the webhook, which continues from there when it is resumed.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_clock::now_ms;
-use dnc_cluster::decide;
+use dnc_cluster::{cells, decide};
 use dnc_core::catalog::Change;
-use dnc_core::ids::TenantId;
+use dnc_core::cell::CellName;
+use dnc_core::ids::{RequestId, TenantId};
+use dnc_core::release::TENANT_ISOLATION;
 use dnc_core::webhook::{Direction, Outbound, Webhook};
+use dnc_optouts::suppress::Question;
 use dnc_proto::v1;
-use dnc_remote::http_cause;
-use dnc_retry::RetryPolicy;
 use futures::FutureExt;
-use futures::future::try_join_all;
 use parking_lot::Mutex;
 use reqwest::StatusCode;
-use reqwest::header::{CONTENT_TYPE, RETRY_AFTER};
-use tokio::time::sleep;
-use xxhash_rust::xxh3::xxh3_64;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep_until};
 
-use super::lease::{Deliveries, Failing, Progress};
-use super::{Of, Webhooks, shown, sign};
-use crate::event::Kind;
+use super::lease::{Deliveries, Failing, Progress, Resync};
+use super::queue::{Failure, Outgoing, Queue};
+use super::send::Attempt;
+use super::{Webhooks, shown};
+use crate::event::{Event, Kind};
 use crate::subscription::Terms;
-use crate::{Error, Message, Subscription, telemetry};
+use crate::{Error, Message, Subscription, cursor, telemetry, words};
 
-/// Events that are sent before the cursor goes on, and requests at a time.
-const BATCH: usize = 256;
-const LANES: usize = 8;
-/// Delays between attempts to deliver one event.
-const RETRY: RetryPolicy = RetryPolicy::jittered(Duration::from_secs(1), Duration::from_secs(600));
-const MAX_ASKED: Duration = Duration::from_secs(3_600);
 /// For so long a target may take nothing.
 const GIVE_UP_MS: u64 = 86_400_000;
-/// So much is kept of why.
-const MAX_WHY: usize = 200;
+/// The time between saves of the progress, and of the delivery log.
+const SAVE: Duration = Duration::from_millis(500);
+const SAVE_LOG: Duration = Duration::from_secs(2);
+/// The attempts in the delivery log.
+const LOGGED: usize = 100;
+/// The opt-outs that a resync reads at a time.
+const RESYNC_PAGE: u32 = 500;
 
 /// One edition of a webhook, on the router that delivers.
 pub struct Delivery {
@@ -47,127 +50,278 @@ pub struct Delivery {
     pub cell: Arc<Mutex<Deliveries>>,
 }
 
-/// An attempt that has failed.
-struct Failed {
-    why: String,
-    /// The target wants no more.
-    is_gone: bool,
-    /// How long it wants to be left alone.
-    asked: Duration,
+/// Where to resume.
+#[derive(Clone)]
+struct Mark {
+    cursor: String,
+    resync: Option<Resync>,
 }
 
-// === impl Delivery ===
+/// Why a delivery ends.
+enum End {
+    /// The webhook is to be paused, for this reason.
+    Pause(String),
+    /// It is started again from what was saved.
+    Restart,
+}
+
+/// A delivery's state.
+struct Run {
+    delivery: Arc<Delivery>,
+    subscription: Subscription,
+    queue: Queue<Mark>,
+    sending: JoinSet<(Outgoing, Attempt, Result<(), Failure>)>,
+    /// The rest of the resync's page, and the cursor of the next page.
+    page: Option<(VecDeque<Event>, String)>,
+    /// The versions of the cells; `None` below feature level 5, which has neither.
+    versions: Option<(u64, u64)>,
+    log: VecDeque<Attempt>,
+    /// When the log is to be saved, if it has changed.
+    log_due: Option<Instant>,
+}
 
 impl Delivery {
     /// Delivers until it pauses the webhook, or cannot go on now: then it is started again.
     pub async fn run(self) {
-        let why = match self.subscribe().await {
-            Ok(subscription) => self.deliver(subscription).await,
-            // A backup that is restored for a trial must not call the real targets.
-            Err(Error::OtherCluster) => "it was restored from a backup".into(),
-            Err(_) => return,
+        let this = Arc::new(self);
+        let end = match Run::start(Arc::clone(&this)).await {
+            Ok(mut run) => run.deliver().await,
+            Err(end) => end,
         };
-        tracing::warn!(webhook = self.name, tenant = self.tenant.0, "pausing webhook: {why}");
-        let direction = Direction::Outbound(Outbound { paused: Some(why), ..self.to });
-        let webhook = Box::new(Webhook { edition: self.webhook.edition + 1, direction, ..self.webhook });
-        let change = Change::SetWebhook { tenant: self.tenant, name: self.name, webhook };
-        if let Err(why) = decide::propose(&self.webhooks.cluster, &change, decide::deadline()).await {
+        let End::Pause(why) = end else { return };
+        tracing::warn!(webhook = this.name, tenant = this.tenant.0, "pausing webhook: {why}");
+        let direction = Direction::Outbound(Outbound { paused: Some(why), ..this.to.clone() });
+        let webhook = Box::new(Webhook { edition: this.webhook.edition + 1, direction, ..this.webhook.clone() });
+        let change = Change::SetWebhook { tenant: this.tenant, name: this.name.clone(), webhook };
+        if let Err(why) = decide::propose(&this.webhooks.cluster, &change, decide::deadline()).await {
             tracing::warn!(%why, "failed to pause webhook");
         }
     }
 
-    async fn subscribe(&self) -> Result<Subscription, Error> {
-        let cursor = self.progress(|progress| {
+    /// Where to start, with a replay or a resync that has not been started yet.
+    fn first_mark(&self) -> Result<Mark, Error> {
+        let (catalog, options) = (&self.webhooks.cluster.known().catalog, &self.to.options);
+        self.progress(|progress| {
             progress.failing.take_if(|failing| failing.edition != self.webhook.edition);
-            if progress.cursor.is_empty() { self.to.from.clone() } else { progress.cursor.clone() }
-        });
-        let terms = Terms { tenant: self.tenant, may_see_calls: true, per_minute: None, place: None };
-        let mut subscription = Subscription::new(&self.webhooks.events, terms)?;
-        subscription.set(&v1::SubscribeRequest { filter: Some(shown(self.to.filter.clone())), cursor }).await?;
-        Ok(subscription)
-    }
-
-    /// Ends with the reason to pause.
-    async fn deliver(&self, mut subscription: Subscription) -> String {
-        loop {
-            let first = subscription.next().await;
-            let mut batch = vec![first];
-            batch.extend(std::iter::from_fn(|| subscription.next().now_or_never()).take(BATCH - 1));
-            let cursor = batch.last().map(|last| last.cursor.clone()).unwrap_or_default();
-            let mut lanes: [Vec<Message>; LANES] = Default::default();
-            for message in batch.into_iter().filter(|message| !matches!(message.event.about.kind, Kind::Stream(_))) {
-                let number = message.event.number.map_or(0, |number| number.to_u64());
-                // The cursor is the router's own business here, and would make each repetition another body.
-                lanes[xxh3_64(&number.to_be_bytes()) as usize % LANES]
-                    .push(Message { cursor: String::new(), ..message });
+            if progress.cursor.is_empty() {
+                progress.cursor.clone_from(&self.to.from);
             }
-            let sent = lanes.iter().map(Vec::len).sum::<usize>() as u64;
-            if let Err(why) = try_join_all(lanes.map(|lane| self.send_all(lane))).await {
-                return why;
+            // A cursor from before a restore is not kept: resuming replaces the webhook's own.
+            let own = cursor::read(&progress.cursor, catalog).inspect_err(|_| progress.cursor.clear())?;
+            if let Some((id, from)) = options.replay.as_ref().filter(|(id, _)| progress.replay != Some(*id)) {
+                let earlier = cursor::read(from, catalog).unwrap_or_else(|_| own.clone());
+                progress.cursor = cursor::write(
+                    cursor::tag(catalog),
+                    own.into_iter().zip(earlier).map(|(own, earlier)| own.min(earlier)),
+                );
+                progress.replay = Some(*id);
             }
-            self.progress(|progress| {
-                (progress.cursor, progress.delivered) = (cursor, progress.delivered + sent);
-                progress.failing.take_if(|_| sent > 0);
-            });
-        }
-    }
-
-    async fn send_all(&self, messages: Vec<Message>) -> Result<(), String> {
-        for message in messages {
-            let mut backoff = RETRY.backoff();
-            while let Err(Failed { why, is_gone, asked }) = self.send(&message).await {
-                telemetry::attempt("failed");
-                let why: String = why.chars().take(MAX_WHY).collect();
-                let since_ms = self.progress(|progress| {
-                    let since_ms = progress.failing.as_ref().map_or_else(now_ms, |failing| failing.since_ms);
-                    progress.failing = Some(Failing { edition: self.webhook.edition, since_ms, why: why.clone() });
-                    since_ms
-                });
-                match () {
-                    () if is_gone => return Err(why),
-                    () if now_ms() >= since_ms + GIVE_UP_MS => return Err(format!("it has failed for a day: {why}")),
-                    () => sleep(backoff.next_delay().max(asked.min(MAX_ASKED))).await,
-                }
+            if let Some(id) = options.resync.filter(|id| progress.resync.as_ref().is_none_or(|known| known.id != *id)) {
+                progress.resync = Some(Resync { id, began_ms: now_ms(), next_page: Some(String::new()) });
             }
-            telemetry::attempt("taken");
-        }
-        Ok(())
-    }
-
-    async fn send(&self, message: &Message) -> Result<(), Failed> {
-        let (id, body, now_ms) = (message.id(), message.json(), now_ms());
-        let keys = self.keys(now_ms).map_err(|why| why.to_string())?;
-        let request = (self.webhooks.targets.post(&self.to.url)?)
-            .header(CONTENT_TYPE, "application/json")
-            .header("webhook-timestamp", now_ms / 1_000)
-            .header("webhook-signature", sign::signatures(&keys, &id, now_ms / 1_000, &body))
-            .header("webhook-id", id);
-        let mut answer = request.body(body).send().await.map_err(http_cause)?;
-        let status = answer.status();
-        if status.is_success() {
-            // A short body is read, so that the connection can be used again.
-            let _ = answer.chunk().await;
-            return Ok(());
-        }
-        let seconds = answer.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
-        let (why, asked) = (format!("the target answers {status}"), Duration::from_secs(seconds.unwrap_or(0)));
-        Err(Failed { why, is_gone: status == StatusCode::GONE, asked })
-    }
-
-    /// What signs now. The secret before may be sealed under a key that is gone.
-    fn keys(&self, now_ms: u64) -> Result<Vec<ring::hmac::Key>, Error> {
-        let key = |sealed| Ok::<_, Error>(sign::key(&self.webhooks.secrets.open(Of(self.webhook.id), sealed)?)?);
-        let previous = self.to.previous.as_ref().filter(|(_, until_ms)| now_ms < *until_ms);
-        Ok([key(&self.webhook.secret)?].into_iter().chain(previous.and_then(|(sealed, _)| key(sealed).ok())).collect())
+            Ok(Mark { cursor: progress.cursor.clone(), resync: progress.resync.clone() })
+        })
     }
 
     fn progress<T>(&self, work: impl FnOnce(&mut Progress) -> T) -> T {
         work(self.cell.lock().progress.entry(self.webhook.id).or_default())
     }
+
+    /// Notes why nothing is delivered, and returns since when.
+    fn note_failing(&self, why: &str) -> u64 {
+        self.progress(|progress| {
+            let since_ms = progress.failing.as_ref().map_or_else(now_ms, |failing| failing.since_ms);
+            progress.failing = Some(Failing { edition: self.webhook.edition, since_ms, why: why.into() });
+            since_ms
+        })
+    }
+
+    async fn read<T: DeserializeOwned + Default>(&self, name: fn(RequestId) -> CellName) -> Result<(u64, T), End> {
+        cells::read(&self.webhooks.cluster, name(self.webhook.id)).await.map_err(|_| End::Restart)
+    }
+
+    /// Replaces a cell, unless another router has done so.
+    async fn write(
+        &self,
+        name: fn(RequestId) -> CellName,
+        version: &mut u64,
+        value: &(impl Serialize + Sync),
+    ) -> Result<(), End> {
+        let written = cells::replace(&self.webhooks.cluster, name(self.webhook.id), *version, value).await;
+        *version += 1;
+        if written == Ok(true) { Ok(()) } else { Err(End::Restart) }
+    }
 }
 
-impl From<String> for Failed {
-    fn from(why: String) -> Failed {
-        Failed { why, is_gone: false, asked: Duration::ZERO }
+impl Run {
+    async fn start(delivery: Arc<Delivery>) -> Result<Self, End> {
+        let end = |why| match why {
+            // A backup that is restored for a trial must not call the real targets.
+            Error::OtherCluster => End::Pause("it was restored from a backup".into()),
+            _ => End::Restart,
+        };
+        let (mark, Delivery { webhooks, tenant, to, .. }) = (delivery.first_mark().map_err(end)?, &*delivery);
+        let terms = Terms { tenant: *tenant, may_see_calls: true, per_minute: None, place: None };
+        let mut subscription = Subscription::new(&webhooks.events, terms).map_err(end)?;
+        let request = v1::SubscribeRequest { filter: Some(shown(to.filter.clone())), cursor: mark.cursor.clone() };
+        subscription.set(&request).await.map_err(end)?;
+        let (mut versions, mut parked, mut log) = (None, Vec::<Outgoing>::new(), VecDeque::new());
+        if webhooks.cluster.reaches_level(TENANT_ISOLATION).await {
+            let (mut of_parked, of_log);
+            ((of_parked, parked), (of_log, log)) =
+                (delivery.read(CellName::Parked).await?, delivery.read(CellName::DeliveryLog).await?);
+            let count = parked.len();
+            parked
+                .retain(|event| event.parked_ms > to.options.skip_parked_ms && !to.options.skipped.contains(&event.id));
+            if parked.len() < count {
+                delivery.write(CellName::Parked, &mut of_parked, &parked).await?;
+            }
+            versions = Some((of_parked, of_log));
+        }
+        let queue = Queue::new(mark, parked, versions.is_some(), Instant::now());
+        Ok(Self { delivery, subscription, queue, sending: JoinSet::new(), page: None, versions, log, log_due: None })
+    }
+
+    async fn deliver(&mut self) -> End {
+        let mut save_at = Instant::now();
+        loop {
+            if let Err(end) = self.step(&mut save_at).await {
+                if matches!(end, End::Pause(_)) {
+                    self.log_due = self.log_due.map(|_| Instant::now());
+                    // What is not saved is sent again.
+                    let _ = self.save().await;
+                }
+                return end;
+            }
+        }
+    }
+
+    async fn step(&mut self, save_at: &mut Instant) -> Result<(), End> {
+        if Instant::now() >= *save_at {
+            self.save().await?;
+            *save_at = Instant::now() + SAVE;
+        }
+        let now = Instant::now();
+        for event in self.queue.start(now) {
+            let delivery = Arc::clone(&self.delivery);
+            self.sending.spawn(async move {
+                let (attempt, result) = delivery.webhooks.send(&delivery.webhook, &delivery.to, &event).await;
+                (event, attempt, result)
+            });
+        }
+        let (has_room, wake_at) =
+            (self.queue.has_room(), self.queue.next_due(now).map_or(*save_at, |due| due.min(*save_at)));
+        // A resync shows the present, so it must not come before older events.
+        let is_resyncing = self.queue.last().resync.as_ref().is_some_and(|resync| resync.next_page.is_some());
+        let may_resync = has_room && is_resyncing && self.subscription.backlog() == 0;
+        tokio::select! {
+            biased;
+            Some(sent) = self.sending.join_next() => self.finish(sent.map_err(|_| End::Restart)?)?,
+            message = self.subscription.next(), if has_room => self.take(message),
+            () = std::future::ready(()), if may_resync => self.resync().boxed().await?,
+            () = sleep_until(wake_at) => {}
+        }
+        Ok(())
+    }
+
+    fn take(&mut self, message: Message) {
+        let (about, key) = (&message.event.about, message.event.key);
+        if about.kind == Kind::Gap && about.data["of"] == "opt_outs" {
+            self.delivery.progress(|progress| progress.missed_ms = now_ms());
+        }
+        if let Some((page, _)) = self.page.as_mut().filter(|_| about.kind == Kind::Released) {
+            page.retain(|event| (event.key, event.number) != (key, message.event.number));
+        }
+        let mark = Mark { cursor: message.cursor.clone(), ..self.queue.last().clone() };
+        let event = (!matches!(about.kind, Kind::Stream(_))).then(|| Outgoing::from(message));
+        self.queue.push(
+            event.filter(|event| !self.delivery.to.options.skipped.contains(&event.id)),
+            mark,
+            Instant::now(),
+            now_ms(),
+        );
+    }
+
+    /// Takes the resync's next opt-out, or reads its next page.
+    async fn resync(&mut self) -> Result<(), End> {
+        let mut mark = self.queue.last().clone();
+        let Some(resync) = &mut mark.resync else { return Ok(()) };
+        let Some((page, next)) = &mut self.page else {
+            let (tenant, cursor) = (self.delivery.tenant, resync.next_page.clone().unwrap_or_default());
+            let question = Question { limit: RESYNC_PAGE, cursor, ..Question::default() };
+            let found =
+                self.delivery.webhooks.suppressions.search(tenant, &question).await.map_err(|_| End::Restart)?;
+            let events = found.suppressions.iter().filter_map(|entry| words::of_resync(entry, tenant, resync.id));
+            self.page = Some((events.collect(), found.cursor));
+            return Ok(());
+        };
+        // The resync is not late, however old the opt-out is.
+        let event = page
+            .pop_front()
+            .and_then(|event| self.subscription.adopt(event))
+            .map(|message| Outgoing { at_ms: now_ms(), ..message.into() });
+        if page.is_empty() {
+            resync.next_page = Some(std::mem::take(next)).filter(|next| !next.is_empty());
+            self.page = None;
+        }
+        self.queue.push(
+            event.filter(|event| !self.delivery.to.options.skipped.contains(&event.id)),
+            mark,
+            Instant::now(),
+            now_ms(),
+        );
+        Ok(())
+    }
+
+    fn finish(&mut self, (event, attempt, result): (Outgoing, Attempt, Result<(), Failure>)) -> Result<(), End> {
+        telemetry::attempt(if result.is_ok() { "taken" } else { "failed" });
+        let is_gone = attempt.status == StatusCode::GONE.as_u16();
+        self.log.push_front(attempt);
+        self.log.truncate(LOGGED);
+        self.log_due.get_or_insert(Instant::now() + SAVE_LOG);
+        let is_parked = self.queue.finish(&event, result.as_ref().copied(), Instant::now(), now_ms());
+        match result {
+            Ok(()) => self
+                .delivery
+                .progress(|progress| (progress.delivered, progress.failing) = (progress.delivered + 1, None)),
+            Err(failure) if is_gone => return Err(End::Pause(failure.why)),
+            Err(_) if is_parked => {
+                if self.queue.waiting().0 == 0 && !self.queue.is_full() {
+                    self.delivery.progress(|progress| progress.failing = None);
+                }
+            }
+            Err(Failure { why, .. }) => {
+                if self.delivery.note_failing(&why) + GIVE_UP_MS <= now_ms() {
+                    return Err(End::Pause(format!("it has failed for a day: {why}")));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Saves the parked events, and only then lets the cursor pass them.
+    async fn save(&mut self) -> Result<(), End> {
+        if let Some((of_parked, of_log)) = &mut self.versions {
+            if self.queue.take_dirty() {
+                self.delivery.write(CellName::Parked, of_parked, &self.queue.parked().collect::<Vec<_>>()).await?;
+            }
+            if self.log_due.take_if(|due| *due <= Instant::now()).is_some() {
+                self.delivery.write(CellName::DeliveryLog, of_log, &self.log).await?;
+            }
+        }
+        if self.queue.is_full() {
+            self.delivery.note_failing("too many events are parked; fix the target, or skip them");
+        }
+        let (Mark { cursor, resync }, (open, oldest_ms)) = (self.queue.mark().clone(), self.queue.waiting());
+        let (backlog, parked) = (self.subscription.backlog() + open as u64, self.queue.parked().count() as u64);
+        self.delivery.progress(|progress| {
+            if resync.as_ref().is_some_and(|resync| resync.next_page.is_none() && resync.began_ms >= progress.missed_ms)
+            {
+                progress.missed_ms = 0;
+            }
+            (progress.cursor, progress.resync) = (cursor, resync);
+            (progress.backlog, progress.oldest_ms, progress.parked) = (backlog, oldest_ms.unwrap_or(0), parked);
+        });
+        Ok(())
     }
 }

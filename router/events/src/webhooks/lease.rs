@@ -38,11 +38,30 @@ pub struct Deliveries {
 
 /// How far a webhook has come.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Progress {
     /// All events before it were taken; empty at first.
     pub cursor: String,
     pub delivered: u64,
     pub failing: Option<Failing>,
+    /// The most events that wait, and the time of the oldest that is being sent, or 0.
+    pub backlog: u64,
+    pub oldest_ms: u64,
+    pub parked: u64,
+    /// When opt-out events were found to be missing, or 0.
+    pub missed_ms: u64,
+    /// The last replay that was started.
+    pub replay: Option<RequestId>,
+    pub resync: Option<Resync>,
+}
+
+/// How far a resync has come.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Resync {
+    pub id: RequestId,
+    pub began_ms: u64,
+    /// The cursor of the search; `None` when it is complete.
+    pub next_page: Option<String>,
 }
 
 /// Why a target takes nothing.
@@ -61,6 +80,19 @@ fn outbound(catalog: &Catalog) -> impl Iterator<Item = (TenantId, &String, &Webh
         Direction::Outbound(to) => Some((tenant, name, webhook, to)),
         Direction::Inbound(_) => None,
     })
+}
+
+fn measure(active: &[&Progress], paused: usize) {
+    telemetry::webhooks("failing", active.iter().filter(|it| it.failing.is_some()).count());
+    telemetry::webhooks("missed_events", active.iter().filter(|it| it.missed_ms > 0).count());
+    telemetry::webhooks("paused", paused);
+    let oldest_ms = active.iter().map(|it| it.oldest_ms).filter(|ms| *ms > 0).min();
+    let age_s = oldest_ms.map_or(0, |ms| dnc_clock::now_ms().saturating_sub(ms) / 1_000);
+    telemetry::webhook_backlog(
+        active.iter().map(|it| it.backlog).sum(),
+        age_s,
+        active.iter().map(|it| it.parked).sum(),
+    );
 }
 
 // === impl Deliveries ===
@@ -95,8 +127,7 @@ impl Webhooks {
                 }
                 if cell.by.is_none() || seen.1.elapsed() >= TAKE_OVER {
                     self.deliver_all(version, cell, &stop).await;
-                    telemetry::webhooks("failing", 0);
-                    telemetry::webhooks("paused", 0);
+                    measure(&[], 0);
                 }
             }
             stop.run_until_cancelled(sleep(EVERY)).await;
@@ -120,15 +151,14 @@ impl Webhooks {
             version += 1;
             let known = self.cluster.known();
             let mut before = std::mem::take(&mut running);
-            let (mut failing, mut paused) = (0, 0);
+            let (mut active, mut paused) = (Vec::new(), 0);
             for (tenant, name, webhook, to) in outbound(&known.catalog) {
                 let edition = (webhook.id, webhook.edition);
                 if to.paused.is_some() {
                     paused += 1;
                     continue;
                 }
-                failing +=
-                    usize::from(now.progress.get(&webhook.id).is_some_and(|progress| progress.failing.is_some()));
+                active.extend(now.progress.get(&webhook.id));
                 let task = before.remove(&edition).filter(|task| !task.is_finished()).unwrap_or_else(|| {
                     let (name, webhook, to, cell) = (name.clone(), webhook.clone(), to.clone(), Arc::clone(&cell));
                     tasks.spawn(Delivery { webhooks: self.clone(), tenant, name, webhook, to, cell }.run())
@@ -137,8 +167,7 @@ impl Webhooks {
             }
             before.values().for_each(AbortHandle::abort);
             while tasks.try_join_next().is_some() {}
-            telemetry::webhooks("failing", failing);
-            telemetry::webhooks("paused", paused);
+            measure(&active, paused);
             let changed = self.cluster.wait_for(EVERY, |now| now.view_revision != known.catalog.view_revision);
             stop.run_until_cancelled(changed).await;
         }

@@ -1,24 +1,43 @@
 //! Webhooks are made, listed, changed and deleted.
 
-use dnc_clock::{now_ms, time};
-use dnc_cluster::{cells, decide};
+use std::collections::{BTreeMap, HashMap};
+
+use dnc_clock::now_ms;
+use dnc_cluster::decide;
 use dnc_core::catalog::{Change, Refusal};
-use dnc_core::cell::CellName;
 use dnc_core::failure::Invalid;
 use dnc_core::ids::{RequestId, TenantId};
-use dnc_core::registry::check_name;
-use dnc_core::webhook::{Direction, EventFilter, Inbound, Outbound, Provider, Webhook};
+use dnc_core::registry::{SealedKey, check_name};
+use dnc_core::release::TENANT_ISOLATION;
+use dnc_core::webhook::{
+    Direction, EventFilter, Inbound, InboundOptions, Outbound, OutboundOptions, Provider, Webhook,
+};
+use dnc_keyring::secrets::MAX_KEY;
 use dnc_optouts::suppress;
 use dnc_proto::v1;
+use http::{HeaderName, HeaderValue};
 
-use super::lease::Deliveries;
-use super::{Of, Webhooks, providers, shown, sign};
+use super::send::{CLOUD_EVENTS, HeadersOf, JSON};
+use super::{Of, Webhooks, providers, sign};
 use crate::event::Kind;
 use crate::filter::Filter;
 use crate::{Error, cursor};
 
-/// For so long the secret before signs too.
-const OVERLAP_MS: u64 = 86_400_000;
+/// How long the previous secret stays valid by default, and at most, in seconds.
+const OVERLAP_S: u32 = 86_400;
+const MAX_OVERLAP_S: u32 = 30 * OVERLAP_S;
+/// The headers that the router sets itself, besides those that start with `webhook-`.
+const OWN_HEADERS: [&str; 9] = [
+    "host",
+    "content-type",
+    "content-length",
+    "content-encoding",
+    "transfer-encoding",
+    "connection",
+    "upgrade",
+    "te",
+    "expect",
+];
 
 /// Refuses a field that is given, and means nothing for a webhook of this direction.
 fn refuse(field: &'static str, is_given: bool, direction: &str) -> Result<(), Invalid> {
@@ -37,32 +56,11 @@ fn filter(asked: v1::EventFilter) -> Result<EventFilter, Error> {
     Ok(EventFilter { event_types, phone_patterns, providers, severities })
 }
 
-fn show(tenant: &str, name: &str, webhook: Webhook, deliveries: Option<&Deliveries>) -> v1::Webhook {
-    let plain = v1::Webhook { name: name.into(), state: "active".into(), ..v1::Webhook::default() };
-    match webhook.direction {
-        Direction::Inbound(Inbound { provider, url, scope }) => {
-            v1::Webhook { kind: provider.as_str().into(), url, scope, path: providers::path(tenant, name), ..plain }
-        }
-        Direction::Outbound(to) => {
-            let progress = deliveries.and_then(|all| all.progress.get(&webhook.id));
-            let failing = progress.and_then(|progress| progress.failing.as_ref());
-            let failing = failing.filter(|failing| failing.edition == webhook.edition);
-            let (state, problem) = match (to.paused, failing) {
-                (Some(why), _) => ("paused", why),
-                (None, Some(failing)) => ("failing", failing.why.clone()),
-                (None, None) => (if deliveries.is_some() { "active" } else { "unknown" }, String::new()),
-            };
-            v1::Webhook {
-                kind: "outbound".into(),
-                url: to.url,
-                filter: Some(shown(to.filter)),
-                state: state.into(),
-                problem,
-                failing_since: failing.map(|failing| time(failing.since_ms)).unwrap_or_default(),
-                delivered: progress.map_or(0, |progress| progress.delivered),
-                ..plain
-            }
-        }
+fn is_cloud_events(content_type: &str) -> Result<bool, Invalid> {
+    match content_type {
+        "" | JSON => Ok(false),
+        CLOUD_EVENTS => Ok(true),
+        _ => Err(Invalid::new("content_type", format!("must be {JSON} or {CLOUD_EVENTS}"))),
     }
 }
 
@@ -71,68 +69,78 @@ fn show(tenant: &str, name: &str, webhook: Webhook, deliveries: Option<&Deliveri
 impl Webhooks {
     /// Makes one. An outbound one is sent all that is acknowledged after the answer.
     pub async fn create(&self, tenant: TenantId, asked: v1::CreateWebhookRequest) -> Result<v1::CreatedWebhook, Error> {
-        let v1::CreateWebhookRequest { name, url, filter: wanted, provider, secret, scope } = asked;
+        let v1::CreateWebhookRequest {
+            name,
+            url,
+            filter: wanted,
+            provider,
+            secret,
+            scope,
+            headers,
+            content_type,
+            forward_url,
+        } = asked;
         check_name(&name).map_err(|why| Invalid::new("name", why.to_string()))?;
         let wanted = wanted.unwrap_or_default();
+        let id = RequestId(rand::random());
         let direction = if provider.is_empty() {
+            refuse("forward_url", !forward_url.is_empty(), "inbound")?;
+            let (headers, is_cloud_events) = (self.seal_headers(id, &headers)?, is_cloud_events(&content_type)?);
+            let options = OutboundOptions { headers, is_cloud_events, ..OutboundOptions::default() };
             refuse("scope", !scope.is_empty(), "inbound")?;
             let (url, filter) = (self.targets.read(&url)?.into(), filter(wanted)?);
             let seat = self.events.hub.seat(tenant)?;
             seat.heads_known().await?;
-            Direction::Outbound(Outbound { url, filter, from: seat.cursor(), previous: None, paused: None })
+            Direction::Outbound(Outbound { url, filter, from: seat.cursor(), previous: None, paused: None, options })
         } else {
             refuse("filter", wanted != v1::EventFilter::default(), "outbound")?;
+            refuse("headers", !headers.is_empty(), "outbound")?;
+            refuse("content_type", !content_type.is_empty(), "outbound")?;
+            let options = InboundOptions { forward_url: self.forward_url(&forward_url)?, previous: None };
             let provider = Provider::ALL.into_iter().find(|known| known.as_str() == provider);
             let provider = provider.ok_or_else(|| Invalid::new("provider", "must be twilio, telnyx or bandwidth"))?;
             let scope = suppress::shown_scope(&suppress::scope(&scope)?);
-            Direction::Inbound(Inbound { provider, url: providers::url(provider, url)?, scope })
+            Direction::Inbound(Inbound { provider, url: providers::url(provider, url)?, scope, options })
         };
-        let id = RequestId(rand::random());
         let (secret, made) = self.seal(id, &direction, &secret)?;
         self.set(tenant, name, Webhook { id, edition: 1, secret, direction }, made).await
-    }
-
-    /// Those of a tenant.
-    pub async fn list(&self, tenant: TenantId) -> Result<v1::ListWebhooksResponse, Error> {
-        let deliveries = self.deliveries().await;
-        let tenant = self.cluster.known().catalog.tenants.get(&tenant).cloned().ok_or(Error::NotReady)?;
-        let webhooks =
-            tenant.webhooks.iter().map(|(name, one)| show(&tenant.name, name, one.clone(), deliveries.as_ref()));
-        Ok(v1::ListWebhooksResponse { webhooks: webhooks.collect() })
-    }
-
-    /// The webhooks of all tenants that are failing or paused.
-    pub async fn not_delivering(&self) -> Vec<(TenantId, v1::Webhook)> {
-        let known = self.cluster.known();
-        let tenants = || known.catalog.tenants.values().filter(|tenant| !tenant.webhooks.is_empty());
-        let deliveries = if tenants().next().is_some() { self.deliveries().await } else { None };
-        let deliveries = deliveries.as_ref();
-        let all = tenants().flat_map(|tenant| {
-            tenant
-                .webhooks
-                .iter()
-                .map(move |(name, one)| (tenant.id, show(&tenant.name, name, one.clone(), deliveries)))
-        });
-        all.filter(|(_, webhook)| matches!(webhook.state.as_str(), "failing" | "paused")).collect()
     }
 
     /// Changes one.
     pub async fn update(&self, tenant: TenantId, asked: v1::UpdateWebhookRequest) -> Result<v1::CreatedWebhook, Error> {
         let mut webhook = self.find(tenant, &asked.name).await?;
-        let (mut made, mut previous) = (String::new(), None);
+        let (mut made, mut previous, overlap_s) = (String::new(), None, asked.overlap_s.unwrap_or(OVERLAP_S));
+        if overlap_s > MAX_OVERLAP_S {
+            return Err(Invalid::new("overlap_s", "must be at most 30 days").into());
+        }
         if asked.rotate || !asked.secret.is_empty() {
             let secret;
             (secret, made) = self.seal(webhook.id, &webhook.direction, &asked.secret)?;
-            previous = Some((std::mem::replace(&mut webhook.secret, secret), now_ms() + OVERLAP_MS));
+            previous = Some((std::mem::replace(&mut webhook.secret, secret), now_ms() + u64::from(overlap_s) * 1_000));
         }
         match &mut webhook.direction {
             Direction::Inbound(from) => {
                 refuse("paused", asked.paused.is_some(), "outbound")?;
+                refuse("headers", !asked.headers.is_empty() || asked.remove_headers, "outbound")?;
+                refuse("content_type", !asked.content_type.is_empty(), "outbound")?;
+                if previous.is_some() && self.cluster.reaches_level(TENANT_ISOLATION).await {
+                    from.options.previous = previous;
+                }
+                if let Some(url) = &asked.forward_url {
+                    from.options.forward_url = self.forward_url(url)?;
+                }
                 if !asked.url.is_empty() {
                     from.url = providers::url(from.provider, asked.url)?;
                 }
             }
             Direction::Outbound(to) => {
+                refuse("forward_url", asked.forward_url.is_some(), "inbound")?;
+                if asked.remove_headers || !asked.headers.is_empty() {
+                    to.options.headers = self.seal_headers(webhook.id, &asked.headers)?;
+                }
+                if !asked.content_type.is_empty() {
+                    to.options.is_cloud_events = is_cloud_events(&asked.content_type)?;
+                }
                 if !asked.url.is_empty() {
                     to.url = self.targets.read(&asked.url)?.into();
                 }
@@ -154,25 +162,21 @@ impl Webhooks {
 
     /// Deletes one.
     pub async fn delete(&self, tenant: TenantId, name: String) -> Result<v1::DeleteWebhookResponse, Error> {
-        self.find(tenant, &name).await?;
+        let webhook = self.find(tenant, &name).await?;
         decide::decide(&self.cluster, &Change::RemoveWebhook { tenant, name }, decide::deadline()).await?;
+        self.clear_cells(webhook.id).await;
         Ok(v1::DeleteWebhookResponse {})
     }
 
     /// One as it is now, whichever router has changed it last.
-    async fn find(&self, tenant: TenantId, name: &str) -> Result<Webhook, Error> {
+    pub(super) async fn find(&self, tenant: TenantId, name: &str) -> Result<Webhook, Error> {
         let (_, known) = decide::propose(&self.cluster, &Change::Read, decide::deadline()).await?;
         let found = known.catalog.tenants.get(&tenant).and_then(|tenant| tenant.webhooks.get(name));
         Ok(found.cloned().ok_or(Refusal::UnknownWebhook)?)
     }
 
     /// Seals a secret that is given, or makes one; and then also gives it back.
-    fn seal(
-        &self,
-        id: RequestId,
-        direction: &Direction,
-        given: &str,
-    ) -> Result<(dnc_core::registry::SealedKey, String), Error> {
+    fn seal(&self, id: RequestId, direction: &Direction, given: &str) -> Result<(SealedKey, String), Error> {
         let made = match direction {
             Direction::Inbound(from) => providers::check_secret(from.provider, given).map(|()| String::new())?,
             Direction::Outbound(_) if given.is_empty() => sign::secret(),
@@ -181,25 +185,59 @@ impl Webhooks {
         Ok((self.secrets.seal(Of(id), if made.is_empty() { given } else { &made })?, made))
     }
 
-    async fn set(
+    pub(super) async fn set(
         &self,
         tenant: TenantId,
         name: String,
         webhook: Webhook,
         secret: String,
     ) -> Result<v1::CreatedWebhook, Error> {
+        if webhook.has_options() {
+            // A new cluster reaches that level a moment after its start. Voters of an older release would drop the options.
+            if !self.cluster.reaches_level(TENANT_ISOLATION).await {
+                return Err(
+                    Refusal::LevelTooLow { now: self.cluster.known().catalog.level, needed: TENANT_ISOLATION }.into()
+                );
+            }
+        }
         let change = Change::SetWebhook { tenant, name: name.clone(), webhook: Box::new(webhook.clone()) };
         // Without a barrier: a shard that is down must not cost the caller a secret that is shown once.
         let (_, known) = decide::propose(&self.cluster, &change, decide::deadline()).await?;
         let tenant = known.catalog.tenants.get(&tenant).ok_or(Error::NotReady)?;
-        let webhook = show(&tenant.name, &name, webhook, self.deliveries().await.as_ref());
+        let webhook = self.status().await.show(&tenant.name, &name, &webhook);
         Ok(v1::CreatedWebhook { webhook: Some(webhook), secret })
     }
 
-    async fn deliveries(&self) -> Option<Deliveries> {
-        if self.cluster.known().catalog.level < dnc_core::feed::LEVEL {
-            return None;
+    fn forward_url(&self, url: &str) -> Result<String, Invalid> {
+        if url.is_empty() {
+            return Ok(String::new());
         }
-        cells::read(&self.cluster, CellName::Deliveries).await.ok().map(|(_, deliveries)| deliveries)
+        let mut url = self.targets.read_as("forward_url", url)?;
+        url.set_fragment(None);
+        Ok(url.into())
+    }
+
+    fn seal_headers(
+        &self,
+        id: RequestId,
+        headers: &HashMap<String, String>,
+    ) -> Result<Option<(Vec<String>, SealedKey)>, Error> {
+        let mut valid = BTreeMap::new();
+        for (name, value) in headers {
+            let invalid = || Invalid::new("headers", "must be valid HTTP header names and values");
+            let name =
+                HeaderName::try_from(name).ok().filter(|_| HeaderValue::try_from(value).is_ok()).ok_or_else(invalid)?;
+            if OWN_HEADERS.contains(&name.as_str()) || name.as_str().starts_with("webhook-") {
+                return Err(Invalid::new("headers", format!("must not include {name}, which the router sets")).into());
+            }
+            valid.insert(name.to_string(), value);
+        }
+        let json = serde_json::to_string(&valid).expect("texts are JSON");
+        Invalid::limit("headers", &json, MAX_KEY)?;
+        if valid.is_empty() {
+            Ok(None)
+        } else {
+            Ok(Some((valid.into_keys().collect(), self.secrets.seal(HeadersOf(id), &json)?)))
+        }
     }
 }

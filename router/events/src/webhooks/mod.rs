@@ -1,15 +1,20 @@
 //! Webhooks: events that go out by Standard Webhooks, and STOP messages that come in.
 //!
 //! [`manage`] changes them in the catalog. One router at a time has the [`lease`], and there a task for each webhook does [`deliver`],
-//! to a [`target`] that is allowed. [`inbound`] takes what [`providers`] send, and [`stop_words`] says what it means.
+//! to a [`target`] that is allowed. [`inbound`] takes what [`providers`] send, and [`replies`] says what it means.
 
+mod activity;
 mod deliver;
 mod inbound;
 mod lease;
 mod manage;
 mod providers;
+mod queue;
+mod repair;
+mod replies;
+mod send;
+mod show;
 mod sign;
-mod stop_words;
 mod target;
 #[cfg(test)]
 mod tests;
@@ -24,12 +29,16 @@ use dnc_keyring::secrets::{Owner, Secrets};
 use dnc_optouts::suppress::Suppressions;
 use dnc_proto::v1;
 
+use self::activity::Unwritten;
+pub use self::inbound::Reply;
 pub use self::providers::Request;
 use self::target::Targets;
 use crate::Events;
 
 /// Signed inbound requests in progress. They have a budget of their own, so that no other traffic can crowd out a STOP.
 const MAX_INBOUND: usize = 4_096;
+/// Forwarded requests and tests in progress.
+const MAX_FORWARDING: usize = 1_024;
 
 /// The webhooks of a cluster, as one router has them. Clones share them.
 #[derive(Clone)]
@@ -40,6 +49,8 @@ pub struct Webhooks {
     secrets: Secrets,
     targets: Arc<Targets>,
     inbound: Arc<Shares>,
+    forwarding: Arc<Shares>,
+    activity: Arc<Unwritten>,
 }
 
 /// The webhook of this id, as the owner of a secret.
@@ -53,7 +64,16 @@ impl Webhooks {
     pub fn new(events: Events, suppressions: Suppressions) -> Webhooks {
         let targets = Arc::new(Targets::new(&events.options.private_targets));
         let (cluster, inbound) = (events.hub.cluster.clone(), Shares::new(MAX_INBOUND));
-        Webhooks { cluster, events, suppressions, secrets: Secrets::default(), targets, inbound }
+        Webhooks {
+            cluster,
+            events,
+            suppressions,
+            secrets: Secrets::default(),
+            targets,
+            inbound,
+            forwarding: Shares::new(MAX_FORWARDING),
+            activity: Arc::default(),
+        }
     }
 
     /// The same with what seals and opens their secrets.

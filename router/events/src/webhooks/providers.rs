@@ -7,13 +7,16 @@ use base64::engine::general_purpose::STANDARD;
 use dnc_core::access::is_same;
 use dnc_core::failure::Invalid;
 use dnc_core::webhook::{Inbound, Provider};
-use http::HeaderMap;
+use http::{HeaderMap, HeaderName, HeaderValue};
 use reqwest::Url;
 use ring::{hmac, signature};
 use serde_json::Value;
 
 /// How far the time that Telnyx signs may be from ours, seconds.
 const TOLERANCE: u64 = 300;
+const TWILIO_SIGNATURE: &str = "x-twilio-signature";
+/// Names the algorithm if Twilio signs with a shared key instead of the auth token.
+const TWILIO_SETTINGS: &str = "x-twilio-webhooks-signature-settings";
 
 /// A request of a provider.
 #[derive(Clone, Copy)]
@@ -30,7 +33,8 @@ pub struct Text {
     /// The provider's id of it.
     pub id: String,
     pub from: String,
-    pub text: String,
+    /// What they wrote or tapped, and the data behind a button; none for a picture or a location.
+    pub texts: Vec<String>,
     /// The provider itself takes it for an opt-out.
     pub is_marked: bool,
 }
@@ -57,7 +61,9 @@ pub fn url(provider: Provider, given: String) -> Result<String, Invalid> {
 /// Refuses what cannot be the secret of a provider.
 pub fn check_secret(provider: Provider, secret: &str) -> Result<(), Invalid> {
     let (is_one, what) = match provider {
-        Provider::Twilio => (!secret.is_empty(), "the auth token of the Twilio account"),
+        Provider::Twilio => {
+            (!secret.is_empty(), "the auth token of the Twilio account, or the secret of its shared key")
+        }
         Provider::Telnyx => {
             (STANDARD.decode(secret).is_ok_and(|key| key.len() == 32), "Telnyx's public key: 32 bytes in base64")
         }
@@ -77,6 +83,43 @@ fn spellings(given: &str) -> Vec<String> {
     vec![given.into(), format!("{}://{host}{rest}", url.scheme()), format!("{}://{host}:{port}{rest}", url.scheme())]
 }
 
+/// Where Telnyx puts the text of an SMS, an RCS message or suggestion, and a WhatsApp message, button or edit.
+const TELNYX_TEXTS: [&str; 12] = [
+    "/text",
+    "/body/text",
+    "/body/text/body",
+    "/body/suggestion_response/text",
+    "/body/suggestion_response/postback_data",
+    "/body/button/text",
+    "/body/button/payload",
+    "/body/interactive/button_reply/title",
+    "/body/interactive/button_reply/id",
+    "/body/interactive/list_reply/title",
+    "/body/edit/message/text/body",
+    "/body/reaction/emoji",
+];
+const BANDWIDTH_INBOUND: [&str; 2] = ["message-received", "suggestion-response"];
+
+fn bandwidth_texts(message: &Value) -> Vec<String> {
+    let suggestion = &message["suggestionResponse"];
+    let data = text(&suggestion["postbackData"]);
+    let decoded = STANDARD
+        .decode(&data)
+        .ok()
+        .and_then(|bytes| String::from_utf8(bytes).ok())
+        .filter(|text| !text.contains(char::is_control));
+    readable(
+        [text(&message["text"]), text(&message["content"]["text"]), text(&suggestion["text"]), decoded.unwrap_or(data)]
+            .into_iter(),
+    )
+}
+
+fn readable(texts: impl Iterator<Item = String>) -> Vec<String> {
+    let mut texts: Vec<String> = texts.filter(|text| !text.trim().is_empty()).collect();
+    texts.dedup();
+    texts
+}
+
 fn text(value: &Value) -> String {
     value.as_str().unwrap_or_default().into()
 }
@@ -90,15 +133,8 @@ impl Request<'_> {
         let decoded = |text: &str| STANDARD.decode(text).unwrap_or_default();
         match from.provider {
             Provider::Twilio => {
-                let fields: BTreeSet<_> = form_urlencoded::parse(self.body).collect();
-                let fields: String = fields.iter().flat_map(|(name, value)| [&**name, &**value]).collect();
-                let (key, given) = (
-                    hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, secret.as_bytes()),
-                    header("x-twilio-signature"),
-                );
-                spellings(&from.url)
-                    .into_iter()
-                    .any(|url| hmac::verify(&key, (url + &fields).as_bytes(), &decoded(given)).is_ok())
+                let given = decoded(header(TWILIO_SIGNATURE));
+                spellings(&from.url).iter().any(|url| is_same(self.twilio_signature(url, secret).as_ref(), &given))
             }
             Provider::Telnyx => {
                 let (at, given) = (header("telnyx-timestamp"), decoded(header("telnyx-signature-ed25519")));
@@ -110,6 +146,36 @@ impl Request<'_> {
                 scheme.eq_ignore_ascii_case("basic") && is_same(&decoded(given), secret.as_bytes())
             }),
         }
+    }
+
+    fn twilio_signature(self, url: &str, secret: &str) -> hmac::Tag {
+        let settings = self.headers.get(TWILIO_SETTINGS).and_then(|value| value.to_str().ok()).unwrap_or_default();
+        let is_sha256 = settings.split(',').any(|part| part.trim().eq_ignore_ascii_case("algorithm=HMAC_SHA256"));
+        let algorithm = if is_sha256 { hmac::HMAC_SHA256 } else { hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY };
+        let fields: BTreeSet<_> = form_urlencoded::parse(self.body).collect();
+        let signed: String =
+            std::iter::once(url).chain(fields.iter().flat_map(|(name, value)| [&**name, &**value])).collect();
+        hmac::sign(&hmac::Key::new(algorithm, secret.as_bytes()), signed.as_bytes())
+    }
+
+    /// The headers with which the receiver at another URL can verify it as it verifies the provider's requests.
+    pub(super) fn forwarded_headers(self, provider: Provider, url: &str, secret: &str) -> HeaderMap {
+        let names: &[&'static str] = match provider {
+            Provider::Twilio => &["content-type", TWILIO_SETTINGS, "i-twilio-idempotency-token"],
+            Provider::Telnyx => &["content-type", "telnyx-timestamp", "telnyx-signature-ed25519"],
+            Provider::Bandwidth => &["content-type", "authorization"],
+        };
+        let kept =
+            names.iter().filter_map(|name| Some((HeaderName::from_static(name), self.headers.get(*name)?.clone())));
+        let mut headers: HeaderMap = kept.collect();
+        let signature = || HeaderValue::try_from(STANDARD.encode(self.twilio_signature(url, secret))).ok();
+        headers.extend(
+            (provider == Provider::Twilio)
+                .then(signature)
+                .flatten()
+                .map(|value| (HeaderName::from_static(TWILIO_SIGNATURE), value)),
+        );
+        headers
     }
 
     /// The messages in it that people have sent. Reports on those that were sent to them come the same way.
@@ -128,7 +194,9 @@ impl Request<'_> {
                     id: field("MessageSid").unwrap_or_default(),
                     // Other channels than SMS stand before it, as in whatsapp:+12015550100.
                     from: from.rsplit(':').next().unwrap_or_default().into(),
-                    text: field("Body").unwrap_or_default(),
+                    texts: readable(
+                        ["Body", "ButtonText", "ButtonPayload", "ListTitle", "ListId"].into_iter().filter_map(field),
+                    ),
                     is_marked: field("OptOutType").is_some_and(|kind| kind.eq_ignore_ascii_case("stop")),
                 };
                 Ok(if is_report { Vec::new() } else { vec![message] })
@@ -138,20 +206,23 @@ impl Request<'_> {
                 let (kind, message) =
                     (json["data"]["event_type"].as_str().ok_or_else(unreadable)?, &json["data"]["payload"]);
                 let is_marked = text(&message["autoresponse_type"]).eq_ignore_ascii_case("stop");
-                let (id, from) = (text(&message["id"]), text(&message["from"]["phone_number"]));
-                Ok((kind == "message.received")
-                    .then(|| Text { id, from, text: text(&message["text"]), is_marked })
-                    .into_iter()
-                    .collect())
+                let from =
+                    readable([text(&message["from"]["phone_number"]), text(&message["body"]["from"])].into_iter());
+                let (id, from) = (text(&message["id"]), from.into_iter().next().unwrap_or_default());
+                let texts = readable(TELNYX_TEXTS.into_iter().filter_map(|path| message.pointer(path)).map(text));
+                Ok((kind == "message.received").then_some(Text { id, from, texts, is_marked }).into_iter().collect())
             }
             Provider::Bandwidth => {
                 let json = json()?;
-                let received =
-                    json.as_array().ok_or_else(unreadable)?.iter().filter(|event| event["type"] == "message-received");
+                let received = json
+                    .as_array()
+                    .ok_or_else(unreadable)?
+                    .iter()
+                    .filter(|event| BANDWIDTH_INBOUND.iter().any(|kind| event["type"] == *kind));
                 let read = |message: &Value| Text {
                     id: text(&message["id"]),
                     from: text(&message["from"]),
-                    text: text(&message["text"]),
+                    texts: bandwidth_texts(message),
                     is_marked: false,
                 };
                 Ok(received.map(|event| read(&event["message"])).collect())

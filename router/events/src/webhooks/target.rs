@@ -47,18 +47,23 @@ impl Targets {
 
     /// Reads a URL. Where a name leads is looked at each time that it is resolved.
     pub fn read(&self, url: &str) -> Result<Url, Invalid> {
-        Invalid::limit("url", url, MAX_URL)?;
+        self.read_as("url", url)
+    }
+
+    /// The same for another field of a request.
+    pub fn read_as(&self, field: &'static str, url: &str) -> Result<Url, Invalid> {
+        Invalid::limit(field, url, MAX_URL)?;
         let url = Url::parse(url).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
-        let url = url.ok_or_else(|| Invalid::new("url", "must be a URL, such as https://crm.example/dnc"))?;
+        let url = url.ok_or_else(|| Invalid::new(field, "must be a URL, such as https://crm.example/dnc"))?;
         if !url.username().is_empty() || url.password().is_some() {
-            return Err(Invalid::new("url", "must not contain a username or password; requests are signed instead"));
+            return Err(Invalid::new(field, "must not contain a username or password; requests are signed instead"));
         }
         let (allowed, _) = self.of(&url);
         let is_allowed = match url.host_str().unwrap_or_default().trim_matches(['[', ']']).parse() {
             Ok(address) => allowed.has(address),
             Err(_) => allowed.public || !allowed.named.is_empty(),
         };
-        if is_allowed { Ok(url) } else { Err(Invalid::new("url", NOT_ALLOWED)) }
+        if is_allowed { Ok(url) } else { Err(Invalid::new(field, NOT_ALLOWED)) }
     }
 
     /// Begins a request, or says why there can be none.

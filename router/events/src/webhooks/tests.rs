@@ -23,7 +23,7 @@ fn headers(all: &[(&'static str, &str)]) -> HeaderMap {
 }
 
 fn from(provider: Provider, url: &str) -> Inbound {
-    Inbound { provider, url: url.into(), scope: String::new() }
+    Inbound { provider, url: url.into(), scope: String::new(), options: Default::default() }
 }
 
 #[test]
@@ -67,8 +67,9 @@ fn telnyx_signs_its_body_for_five_minutes() {
 #[test]
 fn only_what_people_have_sent_is_a_text() {
     let texts = |provider, body: &str| Request { headers: &HeaderMap::new(), body: body.as_bytes() }.texts(provider);
-    let one =
-        |is_marked| Ok(vec![Text { id: "m".into(), from: "+12015550100".into(), text: "no more".into(), is_marked }]);
+    let one = |is_marked| {
+        Ok(vec![Text { id: "m".into(), from: "+12015550100".into(), texts: vec!["no more".into()], is_marked }])
+    };
     let twilio = "MessageSid=m&From=rcs%3A%2B12015550100&Body=no+more&OptOutType=STOP&SmsStatus=received";
     let telnyx = r#"{"data":{"event_type":"message.received","payload":{"id":"m","from":{"phone_number":"+12015550100"},"text":"no more"}}}"#;
     let bandwidth = r#"[{"type":"message-received","message":{"id":"m","from":"+12015550100","text":"no more"}}]"#;
@@ -82,12 +83,42 @@ fn only_what_people_have_sent_is_a_text() {
 }
 
 #[test]
-fn any_reasonable_wording_is_an_opt_out() {
-    let yes = "STOP| stop. |Stop All|STOPALL|please cancel|End|quit!!|Revoke|OPT-OUT|I want to unsubscribe from this|stop, wrong person|\
-               Don’t call me again|DO NOT TEXT|can you stop calling me at work|take me off your list|no more messages|Alto|🛑 STOP 🛑";
-    let no = "|START|HELP|yes|no|thanks|call me|cancel my appointment on Monday|stop by at noon|see you at the bus stop|weekend|at the end of May";
-    assert_eq!(yes.split('|').filter(|text| !stop_words::is_opt_out(text)).collect::<Vec<_>>(), [""; 0]);
-    assert_eq!(no.split('|').filter(|text| stop_words::is_opt_out(text)).collect::<Vec<_>>(), [""; 0]);
+fn a_stop_is_found_in_rcs_whatsapp_and_button_messages() {
+    let texts = |provider, body: String| {
+        let found = Request { headers: &HeaderMap::new(), body: body.as_bytes() }.texts(provider).expect("a message");
+        found.into_iter().flat_map(|message| message.texts).collect::<Vec<_>>()
+    };
+    for body in [r#"{"text":"STOP"}"#, r#"{"text":{"body":"STOP"}}"#, r#"{"suggestion_response":{"text":"STOP"}}"#] {
+        let json = format!(r#"{{"data":{{"event_type":"message.received","payload":{{"body":{body}}}}}}}"#);
+        assert_eq!(texts(Provider::Telnyx, json), ["STOP"]);
+    }
+    for (kind, message) in [
+        ("message-received", r#"{"content":{"text":"STOP"}}"#),
+        ("suggestion-response", r#"{"suggestionResponse":{"postbackData":"U1RPUA=="}}"#),
+    ] {
+        assert_eq!(texts(Provider::Bandwidth, format!(r#"[{{"type":"{kind}","message":{message}}}]"#)), ["STOP"]);
+    }
+    assert_eq!(texts(Provider::Twilio, "From=%2B12015550100&Body=&ButtonPayload=STOP".into()), ["STOP"]);
+}
+
+#[test]
+fn a_forwarded_twilio_request_is_signed_for_its_new_url_with_the_same_algorithm() {
+    for settings in ["", "key=k,algorithm=HMAC_SHA256"] {
+        let (body, url) = (b"Body=hi".as_slice(), "https://crm.example/sms");
+        let original = headers(&[("x-twilio-webhooks-signature-settings", settings)]);
+        let headers = Request { headers: &original, body }.forwarded_headers(Provider::Twilio, url, "token");
+        let signature = STANDARD.decode(&headers["x-twilio-signature"]).expect("base64");
+        assert_eq!(signature.len(), if settings.is_empty() { 20 } else { 32 });
+        let is_signed = |url| Request { headers: &headers, body }.is_signed(&from(Provider::Twilio, url), "token", 0);
+        assert!(is_signed("https://crm.example/sms#rc=5&rp=all") && !is_signed("https://crm.example/"));
+    }
+}
+
+#[test]
+fn retry_after_is_seconds_or_a_date() {
+    let now = httpdate::parse_http_date("Tue, 01 Dec 2026 10:00:00 GMT").expect("a date");
+    let values = ["7", "Tue, 01 Dec 2026 10:00:30 GMT", "Tue, 01 Dec 2026 09:00:00 GMT", "soon", "999999"];
+    assert_eq!(values.map(|value| send::retry_after(value, now).as_secs()), [7, 30, 0, 0, 3_600]);
 }
 
 #[test]

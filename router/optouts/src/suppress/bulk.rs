@@ -129,7 +129,7 @@ impl Suppressions {
         let why = Why::new(bulk.reason, bulk.removed_by)?;
         let request = entry::request_id(&bulk.request_id)?;
         let which = Which::Until(
-            bounded(&bulk.request_id, request, now_ms())?,
+            bounded(&bulk.request_id, request, now_ms(), self.cluster.known().catalog.restored.as_ref())?,
             scopes::of_removal(&self.cluster.known().catalog, tenant, &bulk.scope)?,
         );
         check_count("phone_numbers", bulk.phone_numbers.len())?;

@@ -75,6 +75,9 @@ pub enum Error {
     /// The catalog is not here yet.
     #[error("this router has not loaded the catalog yet; nothing was changed, so it is safe to retry")]
     NotReady,
+    /// The registries come back when the restore finishes.
+    #[error("a backup is being restored; nothing was changed, so retry until the restore has finished")]
+    Restoring,
     /// See [`crate::exempt::Error::NotRestored`].
     #[error("{}", crate::exempt::Error::NotRestored)]
     NotRestored,
@@ -139,6 +142,7 @@ impl Failure for Error {
             | Error::Unconfirmed
             | Error::NotReady
             | Error::NotRestored
+            | Error::Restoring
             | Error::Unanswered(_)
             | Error::Stopped { .. }
             | Error::Cut(_) => Kind::Unavailable,

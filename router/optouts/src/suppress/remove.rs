@@ -3,14 +3,20 @@
 //! A removal that is repeated late must not take away an opt-out that came in between. The shard
 //! recognises a repetition of what it has done; what it has not seen yet is bounded here: a removal
 //! takes the entries that its caller named, or those that are no newer than the time in its own id.
+//!
+//! A restore loses the shard's memory of requests. A removal is then recognized by the entries that it removed, if the backup has
+//! them. Otherwise it was sent after the restored time, which bounds it.
 
 use dnc_clock::now_ms;
+use dnc_core::catalog::Restored;
 use dnc_core::command::{ShardCommand, ShardReply};
 use dnc_core::failure::Invalid;
 use dnc_core::failure::MAX_ID_BYTES;
 use dnc_core::ids::{BadRequestId, RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
+use dnc_core::past::PastQuery;
 use dnc_core::query::{By, MAX_PAGE, Search, ShardAnswer, ShardQuery};
+use dnc_core::release::TENANT_ISOLATION;
 use dnc_core::suppression::{self, MAX_TEXT, Scope, Suppression};
 use dnc_proto::v1;
 
@@ -20,6 +26,8 @@ use crate::telemetry;
 
 /// How far ahead of this router's clock the time in a removal's id may be. Beyond that it bounds nothing.
 const MAX_AHEAD_MS: u64 = 60_000;
+/// How long after a restore a removal may be a replay of one that the lost cluster received.
+const REPLAY_MS: u64 = 72 * 3_600_000;
 
 /// A number whose entries are gone.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -107,14 +115,23 @@ impl Of {
 
 /// Until when the entries were added that a removal under this id takes. An id that came with the request may be a
 /// repeated one.
-pub fn bounded(given: &str, request: RequestId, now_ms: u64) -> Result<Option<u64>, Invalid> {
+pub fn bounded(
+    given: &str,
+    request: RequestId,
+    now_ms: u64,
+    restored: Option<&Restored>,
+) -> Result<Option<u64>, Invalid> {
     if given.is_empty() {
         return Ok(None);
     }
     match ids::time_ms(request) {
         // Such as the id that an Idempotency-Key stands for. What it removed once it does not remove again: the shard
         // recognises it. If it was never carried out it takes what stands now, as its caller asks now.
-        None => Ok(Some(now_ms)),
+        None => Ok(Some(match restored.filter(|it| it.unconfirmed || now_ms < it.at_ms + REPLAY_MS) {
+            Some(Restored { details: Some(details), .. }) => details.complete_through_ms,
+            Some(restored) => ids::time_ms(restored.backup).unwrap_or(0),
+            None => now_ms,
+        })),
         Some(time) if time > now_ms + MAX_AHEAD_MS => {
             Err(Invalid::new("request_id", "its timestamp is ahead of this router's clock; check the client's clock"))
         }
@@ -158,7 +175,7 @@ impl Suppressions {
         let request = entry::request_id(&removal.request_id)?;
         let which = match named(&removal.entry_ids)? {
             entries if entries.is_empty() => Which::Until(
-                bounded(&removal.request_id, request, now_ms())?,
+                bounded(&removal.request_id, request, now_ms(), self.cluster.known().catalog.restored.as_ref())?,
                 scopes::of_removal(&self.cluster.known().catalog, tenant, &removal.scope)?,
             ),
             _ if !removal.scope.is_empty() => {
@@ -184,6 +201,10 @@ impl Suppressions {
             Which::Named(entries) => (entries, 0),
             Which::Until(until, of) => {
                 let standing = self.entries(tenant, target).await?;
+                if may_be_repeated && let removed @ 1.. = self.removed_in_backup(tenant, target).await? {
+                    let (kept, registry) = (standing.len() as u64, target.registry_name.clone());
+                    return Ok(Removed { removed, kept, number: target.number, registry });
+                }
                 let is_newer = |entry: &Suppression| until.is_some_and(|until| entry.added_ms > until);
                 let (newer, mut older): (Vec<_>, Vec<_>) = standing.into_iter().partition(is_newer);
                 of.choose(&mut older)?;
@@ -216,6 +237,24 @@ impl Suppressions {
         };
         self.log(target, "opt-outs removed");
         Ok(Removed { removed, kept, number: target.number, registry: target.registry_name.clone() })
+    }
+
+    /// In a restored cluster: the count of entries that this request has already removed.
+    async fn removed_in_backup(&self, tenant: TenantId, target: &Target) -> Result<u64, Error> {
+        let known = self.cluster.known();
+        if known.catalog.restored.is_none() || known.catalog.level < TENANT_ISOLATION {
+            return Ok(0);
+        }
+        let query = ShardQuery::Past(PastQuery { tenant, numbers: vec![target.number], versions: Vec::new() });
+        let answer = self.cluster.query(target.shard, &query, target.deadline).await;
+        let ShardAnswer::Past(page) =
+            answer.map_err(|why| Error::NotDone { why: why.to_string(), request_id: target.request })?
+        else {
+            return Err(Error::Unexpected);
+        };
+        let removals =
+            page.numbers.iter().flat_map(|past| &past.opt_outs).filter_map(|(_, _, removal)| removal.as_ref());
+        Ok(removals.filter(|removal| removal.request == Some(target.request)).count() as u64)
     }
 
     /// The entries that the tenant has for a number.

@@ -32,7 +32,8 @@ pub fn named(registry: &str) -> &str {
 /// A live registry as this tenant sees it: another tenant's does not exist for it.
 pub fn live<'a>(known: &'a CatalogSnapshot, tenant: TenantId, name: &str) -> Result<&'a Registry, Error> {
     let found = known.catalog.registry_named(name).filter(|found| found.owner.is_none_or(|owner| owner == tenant));
-    let found = found.ok_or(Error::UnknownRegistry)?;
+    let found =
+        found.ok_or(if known.catalog.restoring.is_some() { Error::Restoring } else { Error::UnknownRegistry })?;
     if found.kind.is_live() { Ok(found) } else { Err(Error::BulkRegistry(found.kind)) }
 }
 

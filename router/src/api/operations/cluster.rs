@@ -29,7 +29,7 @@ impl Call {
             // Until then the log is not open, which is no fault.
             if by.tenant.is_none() && self.is_ready() { self.audit.status(DEFAULT_TENANT_ID).await.ok() } else { None }
         };
-        let (audit, webhooks) = tokio::join!(audit, self.webhooks.not_delivering());
+        let (audit, webhooks) = tokio::join!(audit, self.webhooks.list_all());
         let facts = Facts {
             catalog: &self.cluster.known().catalog,
             problems: if with_problems { &status.problems } else { &[] },
@@ -130,6 +130,9 @@ impl Call {
     }
 
     pub async fn start_fresh(&self, _: v1::StartFreshRequest) -> Result<v1::StartedFresh> {
+        if !self.has_looked() {
+            return Err(dnc_admin::backup::Error::NotReady.into());
+        }
         Ok(self.backups.start_fresh().await?)
     }
 

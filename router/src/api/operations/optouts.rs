@@ -1,6 +1,7 @@
 //! Opt-outs, exemptions and rules. Bulk writes have a different response in each API: see `grpc/batches.rs` and `rest/batches.rs`.
 
 use dnc_core::ids::TenantId;
+use dnc_events::Reviews;
 use dnc_proto::v1;
 
 use super::{Call, Result};
@@ -45,6 +46,26 @@ impl Call {
         request: v1::EraseNumberRequest,
     ) -> Result<v1::EraseNumberResponse> {
         Ok(self.suppressions.erase(tenant, request).await?)
+    }
+
+    pub async fn list_reviews(&self, tenant: TenantId, request: v1::ListReviewsRequest) -> Result<v1::Reviews> {
+        Ok(Reviews::new(self.suppressions.clone()).list(tenant, request).await?)
+    }
+
+    pub async fn confirm_reviews(
+        &self,
+        tenant: TenantId,
+        request: v1::ResolveReviewsRequest,
+    ) -> Result<v1::ResolvedReviews> {
+        Ok(Reviews::new(self.suppressions.clone()).resolve(tenant, request, true).await?)
+    }
+
+    pub async fn dismiss_reviews(
+        &self,
+        tenant: TenantId,
+        request: v1::ResolveReviewsRequest,
+    ) -> Result<v1::ResolvedReviews> {
+        Ok(Reviews::new(self.suppressions.clone()).resolve(tenant, request, false).await?)
     }
 
     pub async fn grant_exemption(&self, tenant: TenantId, request: v1::GrantExemptionRequest) -> Result<v1::Exemption> {

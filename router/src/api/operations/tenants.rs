@@ -70,6 +70,30 @@ impl Call {
         Ok(self.webhooks.update(tenant, request).await?)
     }
 
+    pub async fn list_deliveries(
+        &self,
+        tenant: TenantId,
+        request: v1::ListDeliveriesRequest,
+    ) -> Result<v1::DeliveryLog> {
+        Ok(self.webhooks.log(tenant, &request.name).await?)
+    }
+
+    pub async fn skip_events(&self, tenant: TenantId, request: v1::SkipEventsRequest) -> Result<v1::Webhook> {
+        Ok(self.webhooks.skip(tenant, request).await?)
+    }
+
+    pub async fn replay_events(&self, tenant: TenantId, request: v1::ReplayEventsRequest) -> Result<v1::Webhook> {
+        Ok(self.webhooks.replay(tenant, request).await?)
+    }
+
+    pub async fn resync_webhook(&self, tenant: TenantId, request: v1::ResyncWebhookRequest) -> Result<v1::Webhook> {
+        Ok(self.webhooks.resync(tenant, request.name).await?)
+    }
+
+    pub async fn test_webhook(&self, tenant: TenantId, request: v1::TestWebhookRequest) -> Result<v1::DeliveryAttempt> {
+        Ok(self.webhooks.test(tenant, &request.name).await?)
+    }
+
     pub async fn delete_webhook(
         &self,
         tenant: TenantId,

@@ -3,8 +3,8 @@
 use std::convert::Infallible;
 
 use axum::body::Body;
-use axum::extract::RawQuery;
-use axum::http::{HeaderMap, header};
+use axum::extract::{RawQuery, Request};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use dnc_proto::v1;
 use futures::StreamExt;
@@ -21,6 +21,29 @@ use crate::api::subscriber::Subscriber;
 /// The routes.
 pub fn routes() -> OpenApiRouter<State> {
     OpenApiRouter::new().routes(routes!(subscribe))
+}
+
+/// The media type of server-sent events.
+const EVENT_STREAM: &str = "text/event-stream";
+
+/// Whether a request is for the event stream, and accepts only that, as a browser's `EventSource` does.
+pub fn is_event_source(request: &Request) -> bool {
+    request.uri().path() == "/api/v1/dnc/events"
+        && request.headers().get(header::ACCEPT).is_some_and(|accepted| accepted == EVENT_STREAM)
+}
+
+/// An `EventSource` never reconnects after an error status, so a temporary fault becomes an empty stream with a delay.
+pub fn retry_if_temporary(response: Response) -> Response {
+    if !matches!(response.status().as_u16(), 408 | 429 | 502..=504) {
+        return response;
+    }
+    let (mut head, _) = response.into_parts();
+    let seconds = head.headers.remove(header::RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
+    let body = format!(": {}\nretry: {}\n\n", head.status, seconds.unwrap_or(1).clamp(1, 60) * 1_000);
+    head.status = StatusCode::OK;
+    head.headers.remove(header::CONTENT_LENGTH);
+    head.headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(EVENT_STREAM));
+    Response::from_parts(head, body.into())
 }
 
 /// Reads parameters that may be repeated, unless one is unknown. Patterns can hold commas, and the others can be lists.
@@ -43,7 +66,8 @@ fn read(query: &str) -> Option<v1::SubscribeRequest> {
 /// Streams events as server-sent events (SSE).
 ///
 /// Each event is a CloudEvent, and its `id` line is its cursor. A browser that reconnects with `Last-Event-ID` resumes
-/// where it left off.
+/// where it left off. With `Accept: text/event-stream`, a temporary fault is a 200 with only a `retry` line. The schema
+/// `CloudEvent` describes the events.
 #[utoipa::path(
     get,
     path = "/api/v1/dnc/events",
@@ -86,6 +110,6 @@ async fn subscribe(
     // Without an `event` line, so that `onmessage` has them all.
     let lines =
         messages.map(|message| Ok::<_, Infallible>(format!("id: {}\ndata: {}\n\n", message.cursor, message.json())));
-    let headers = [(header::CONTENT_TYPE.as_str(), "text/event-stream"), ("x-accel-buffering", "no")];
+    let headers = [(header::CONTENT_TYPE.as_str(), EVENT_STREAM), ("x-accel-buffering", "no")];
     Ok((headers, Body::from_stream(lines)).into_response())
 }

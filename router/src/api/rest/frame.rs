@@ -19,7 +19,7 @@ use futures::FutureExt;
 use tracing::{Instrument, Span};
 
 use super::problem::{self, Problem};
-use super::{body, browser, socket};
+use super::{body, browser, events, socket, webhooks};
 use crate::api::admitted::{AdmittedBody, name_tenant};
 use crate::api::heavy;
 use crate::api::state::State;
@@ -38,7 +38,12 @@ pub async fn routed(Shared(state): Shared<State>, mut request: Request, next: Ne
     }
     let peer = request.extensions_mut().remove::<Arc<Peer>>().unwrap_or_default();
     let handler = |request, ticket| run_handler(&state, endpoint.unwrap_or(&NO_HANDLER), request, ticket, next);
-    serve(&state, &peer, (route.unwrap_or_default(), endpoint), request, handler).await
+    let (inbound, is_event_source) = (webhooks::inbound_path(request.uri().path()), events::is_event_source(&request));
+    let response = serve(&state, &peer, (route.unwrap_or_default(), endpoint), request, handler).await;
+    if let Some(path) = inbound {
+        webhooks::count_refusal(&state, &path, &response);
+    }
+    if is_event_source { events::retry_if_temporary(response) } else { response }
 }
 
 /// Has the pipeline admit a request, runs its handler, and completes the response.

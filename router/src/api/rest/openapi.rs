@@ -3,6 +3,7 @@
 //! Most handlers and their annotations are generated; `docs/adding-an-endpoint.md` also covers hand-written ones. [`document`] adds
 //! what all operations share: `x-request-id`, `Retry-After`, the common errors, and the body of every error.
 
+mod events;
 mod texts;
 
 use axum::Router;
@@ -22,6 +23,7 @@ use utoipa_axum::router::OpenApiRouter;
 
 pub use dnc_proto::json::{AreaText, IdText, NameText, PhoneText};
 
+use self::events::CloudEvent;
 pub use self::texts::{KeyHeader, RegistryPath, TenantHeader};
 use super::problem::{self, Problem};
 use crate::options::Options;
@@ -95,7 +97,10 @@ pub fn document(mut described: OpenApi, options: &Options) -> OpenApi {
     let components = described.components.get_or_insert_with(Components::new);
     let mut schemas = vec![(Problem::name().into_owned(), Problem::schema())];
     Problem::schemas(&mut schemas);
+    schemas.push((CloudEvent::name().into_owned(), CloudEvent::schema()));
+    CloudEvent::schemas(&mut schemas);
     components.schemas.extend(schemas);
+    components.schemas.values_mut().for_each(drop_empty_defaults);
     limit_bulks(components, options.max_bulk_rest);
     for (path, item) in &mut described.paths.paths {
         let of_the_api = ["/api/", "/internal/", "/ws/"].iter().any(|start| path.starts_with(start));
@@ -106,6 +111,19 @@ pub fn document(mut described: OpenApi, options: &Options) -> OpenApi {
 
 fn operations(item: &mut PathItem) -> impl Iterator<Item = &mut Operation> {
     [&mut item.get, &mut item.put, &mut item.post, &mut item.delete, &mut item.patch].into_iter().flatten()
+}
+
+/// Stored messages are read with empty defaults. As defaults of a date or a pattern they are invalid, and generators drop the schema.
+fn drop_empty_defaults(schema: &mut RefOr<Schema>) {
+    let is_empty = |default: &mut serde_json::Value| default.is_null() || *default == "";
+    match schema {
+        RefOr::T(Schema::Object(object)) => {
+            object.default.take_if(is_empty);
+            object.properties.values_mut().for_each(drop_empty_defaults);
+        }
+        RefOr::T(Schema::OneOf(one_of)) => _ = one_of.default.take_if(is_empty),
+        _ => {}
+    }
 }
 
 /// How many numbers a bulk check may have is a setting.

@@ -41,6 +41,7 @@ pub struct Replay {
     target: Target,
     /// The segments with changes to apply.
     segments: Vec<String>,
+    first_damaged: Option<String>,
     /// The catalog and its revision, if it has changed since the backup.
     pub catalog: Option<(u64, Kept)>,
     /// The API keys at the end of the log and their revision, if the catalog has changed since the backup.
@@ -123,6 +124,7 @@ impl Replay {
             log: log.clone(),
             target,
             segments,
+            first_damaged: None,
             catalog,
             last_keys,
             erasures,
@@ -152,6 +154,7 @@ impl Replay {
             has_catalog: false,
         }));
         let reached_ms = start.map_or(backup.began_ms(), |start| complete_through(&start, &spans));
+        replay.first_damaged = damaged.first().cloned();
         if let Some(first) = damaged.first() {
             replay.notes.push(format!(
                 "{} of the change log's files cannot be read, starting with {first}; their changes and erasures are missing",
@@ -201,6 +204,20 @@ impl Replay {
             }
         }
         span
+    }
+
+    /// Fails if a corrupt segment would lose changes that were made after a backup. Without the key, nothing can be checked.
+    pub async fn verify(log: ChangeLog, backup: &Manifest, progress: &Progress) -> Result<(), Error> {
+        let Some(head) = log.head().await? else { return Ok(()) };
+        match Self::scan(log, backup, Target::Latest, progress).await {
+            Ok(Self { first_damaged: Some(file), complete_through_ms, .. })
+                if complete_through_ms < head.recovery_point_ms() =>
+            {
+                Err(Error::ChangeLogDamaged { file, complete_through: dnc_clock::time(complete_through_ms) })
+            }
+            Ok(_) | Err(Error::NoKey(_)) => Ok(()),
+            Err(why) => Err(why),
+        }
     }
 
     /// The entries to restore, by segment.

@@ -1,0 +1,42 @@
+use super::*;
+
+/// The texts among these, separated by `|`, that are not classified as expected.
+fn misread(texts: &str, expected: Meaning) -> Vec<(&str, Meaning)> {
+    texts.split('|').map(|text| (text, classify(text))).filter(|(_, found)| *found != expected).collect()
+}
+
+#[test]
+fn any_reasonable_wording_is_an_opt_out() {
+    let texts = "STOP| stop. |Stop All|please cancel|End|quit!!|Revoke|OPT-OUT|I want to unsubscribe from this|stop, wrong person|\
+        Don’t call me again|DO NOT TEXT|can you stop calling me at work|take me off your list|no more messages|Alto|🛑 STOP 🛑|\
+        I said stop|Not interested, stop|Do not ever call me again|no más|STOOOOP|s.t.o.p|sotp|unsuscribe|STOP_PROMOTIONS|\
+        Quit\n- Pat|stop\nSent from my Galaxy|If you don't stop I will sue|Kindly remove our number from your database|\
+        I withdraw my permission|I'd rather not be contacted|> Sale today. Reply STOP to end\nstop|\
+        Liked “Sale today. Reply STOP to end” but stop texting me|Dejen de llamarme|No me manden más mensajes|\
+        Quítenme de su lista|Quiero darme de baja|Ne m'appelez plus|Arrêtez de m'écrire|Je ne veux plus recevoir de messages|\
+        Retirez mon numéro s'il vous plaît";
+    assert_eq!(misread(texts, Meaning::OptOut), []);
+}
+
+#[test]
+fn a_doubtful_reply_goes_to_a_person() {
+    let texts = "you have the wrong guy|not interested|👎|Disliked “Sale today”|How did you get my number?|This is harassment|\
+        Don't call me until March|I sent STOP by mistake|Reply STOP to opt out|不要再发了|no me interesa|mauvais numéro|\
+        too many texts from you|My father passed away";
+    assert_eq!(misread(texts, Meaning::Review), []);
+}
+
+#[test]
+fn a_harmless_reply_with_the_same_words_is_neither() {
+    let texts = "START|HELP|yes|no|thanks|call me|cancel my appointment on Monday|stop by at noon|see you at the bus stop|weekend|\
+        at the end of May|You guys never called me back|Loved “Sale today! Reply STOP to opt out”|Please don't stop the reminders|\
+        I don't want to opt out|Do not call before 9, call me at noon|Don't hesitate to call|I am trying to quit smoking|\
+        subscribe|👍|Necesito cancelar mi cita|No me llamaron ayer|Je suis à l'arrêt de bus|N'arrêtez pas";
+    assert_eq!(misread(texts, Meaning::Other), []);
+}
+
+#[test]
+fn any_text_is_classified() {
+    assert_eq!(classify(&"stop by . ".repeat(10_000)), Meaning::Other);
+    assert!(["", "\"", "Liked “", ">", "\u{0}", "İ"].map(classify).iter().all(|meaning| *meaning != Meaning::OptOut));
+}
