@@ -248,6 +248,10 @@ DncWebhookStuck:
   fires: {at: 20m, series: {'dnc_webhooks{state="failing"}': 1x9 0x50, 'dnc_webhooks{state="paused"}': 0x9 1x50}}
   quiet: {at: 20m, series: {'dnc_webhooks{state="failing"}': 1x9 0x50, 'dnc_webhooks{state="paused"}': "0x60"}}
 
+DncWebhookBehind:
+  fires: {at: 40m, series: {dnc_webhook_backlog_age_seconds: 0+60x60, dnc_webhook_parked_events: "0x60"}}
+  quiet: {at: 40m, series: {dnc_webhook_backlog_age_seconds: 600x60, dnc_webhook_parked_events: 0x30 1x5 0x25}}
+
 DncInboundRefused:
   fires: {at: 20m, series: {'dnc_inbound_messages_total{outcome="refused"}': 0x10 1x50}}
   quiet: {at: 20m, series: {'dnc_inbound_messages_total{outcome="refused"}': "0x60", 'dnc_inbound_messages_total{outcome="opt_out"}': 0+1x60}}

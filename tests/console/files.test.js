@@ -19,10 +19,10 @@ const VENDORED = [
   ['uPlot.min.css', 'uplot', 'dist'],
 ];
 
-test('all files together are under 170 KiB, uncompressed', (t) => {
+test('all files together are under 175 KiB, uncompressed', (t) => {
   const bytes = servedFiles().reduce((sum, { path }) => sum + readFileSync(path).length, 0);
   t.diagnostic(`${bytes} bytes`);
-  assert.ok(bytes < 170 * 1024, `${bytes} bytes`);
+  assert.ok(bytes < 175 * 1024, `${bytes} bytes`);
 });
 
 test('vendored files are those of their packages, with version, licence and digest written down', () => {

@@ -366,3 +366,27 @@ test('the history of a number gives proofs, and the report names a call without 
   await sees(tab, '1 call, 1 violation');
   assert.match(await cluster.verifyProof(await downloaded(tab, 'Download its proofs')), /opt_out_added/);
 });
+
+test('a text reply that may be an opt-out is confirmed or dismissed', '#/lists', async (tab, cluster) => {
+  await cluster.api('POST', '/dnc/webhooks', { name: 'sms', provider: 'bandwidth', secret: 'sms:secret' });
+  for (const from of ['+13035550141', '+13035550142']) {
+    const { status } = await fetch(`${cluster.url}/api/v1/dnc/inbound/default/sms`, {
+      method: 'POST',
+      headers: { authorization: `Basic ${btoa('sms:secret')}` },
+      body: JSON.stringify([{ type: 'message-received', message: { id: from, from, text: '' } }]),
+    });
+    assert.equal(status, 204);
+  }
+  await go(tab, 'Opt-outs');
+  for (const [number, action, result] of [
+    ['+13035550141', 'Confirm', 'has opted out'],
+    ['+13035550142', 'Dismiss', 'Dismissed the reply'],
+  ]) {
+    await rowOf(tab, 'Text replies to review', number).getByRole('button', { name: action }).click();
+    await fill(tab.getByRole('dialog'), { 'Reviewed by': 'compliance' });
+    await agree(tab, action);
+    await sees(tab, result);
+  }
+  await rowOf(tab, 'Opt-outs', '+13035550141', 'requested by consumer').waitFor();
+  await rowOf(tab, 'Opt-outs', '+13035550142').waitFor({ state: 'detached' });
+});

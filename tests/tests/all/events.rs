@@ -28,7 +28,7 @@ use crate::audit::says;
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// Routers that can keep secrets, and may send to loopback.
-struct Hooked;
+pub struct Hooked;
 
 impl Places for Hooked {
     fn place(&mut self, process: Victim, data: &std::path::Path) -> Result<Place> {
@@ -41,7 +41,7 @@ impl Places for Hooked {
     }
 }
 
-fn addition(number: &str) -> v1::AddSuppressionRequest {
+pub fn addition(number: &str) -> v1::AddSuppressionRequest {
     v1::AddSuppressionRequest {
         phone_number: number.into(),
         reason: "asked".into(),

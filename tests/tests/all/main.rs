@@ -42,3 +42,4 @@ mod two_routers;
 mod upgrade;
 mod uploads;
 mod voters;
+mod webhooks;

@@ -273,8 +273,16 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: a webhook is not delivering
-          description: "At least {{ $value }} webhooks are failing or paused."
+          description: "At least {{ $value }} webhooks are failing or paused, or have missed events."
           runbook_url: docs/runbooks/DncWebhookStuck.md
+      - alert: DncWebhookBehind
+        expr: max by (namespace) (dnc_webhook_backlog_age_seconds) > 900 or max by (namespace) (dnc_webhook_parked_events) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: a webhook's target lacks some opt-outs
+          description: A webhook has a backlog older than 15 minutes, or parked events.
+          runbook_url: docs/runbooks/DncWebhookBehind.md
       - alert: DncInboundRefused
         expr: sum by (namespace) (increase(dnc_inbound_messages_total{outcome="refused"}[1h])) > 0
         labels: {severity: warning}

@@ -10,6 +10,7 @@ const SILENCE_MS = 40_000;
 const TYPES = [
   'number.suppressed',
   'number.released',
+  'review.needed',
   'list.synced',
   'list.expiring',
   'provider.status',

@@ -17,6 +17,7 @@ import {
   submit,
   table,
 } from '../../ui.js';
+import reviews from './reviews.js';
 import transfer from './transfer.js';
 
 /** @param {Page} page */
@@ -114,7 +115,9 @@ export default function optOuts(page) {
     submit('Add'),
   );
   const files = transfer(page, refresh);
+  const replies = reviews(page, refresh);
   return () => [
+    replies(),
     card('Search', searchForm, outcome(releasing), shown(found, entries)),
     columns(card('Add an opt-out', addForm, outcome(adding)), card('Import and export', files())),
   ];

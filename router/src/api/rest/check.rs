@@ -179,7 +179,9 @@ async fn many(Extension(ticket): Extension<Ticket>, Body(body): Body<BulkBody>) 
     tag = "gate",
     params(("phone" = PhoneText, Path, description = "The phone number."), CheckParams, TenantHeader),
     responses(
-        (status = 204, description = "The call is allowed."),
+        (status = 204, description = "The call is allowed.", headers(
+            ("dnc-verdict" = String, description = "CLEAR, or another verdict that a rollout allows."),
+        )),
         (status = 403, description = "The call is denied because the number is LISTED, UNKNOWN or invalid, or the API \
             key lacks permission."),
     )

@@ -134,7 +134,7 @@ enum Stopped {
     tag = "import",
     params(ImportParams),
     request_body(content(
-        (Vec<u8> = "application/octet-stream"),
+        (inline(super::openapi::Binary) = "application/octet-stream"),
         (ImportForm = "multipart/form-data"),
     )),
     responses(

@@ -126,6 +126,11 @@ fn drop_empty_defaults(schema: &mut RefOr<Schema>) {
     }
 }
 
+/// The bytes of a file.
+#[derive(ToSchema)]
+#[schema(value_type = String, format = Binary)]
+pub struct Binary(#[expect(dead_code, reason = "it only describes a body")] Vec<u8>);
+
 /// How many numbers a bulk check may have is a setting.
 fn limit_bulks(components: &mut Components, max: usize) {
     if let Some(RefOr::T(Schema::Object(bulk))) = components.schemas.get_mut("BulkCheck")

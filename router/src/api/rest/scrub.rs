@@ -74,10 +74,10 @@ pub struct ScrubParams {
     operation_id = "scrub_leads",
     tag = "check",
     params(ScrubParams, TenantHeader),
-    request_body(content((Vec<u8> = "application/octet-stream"))),
+    request_body(content((inline(super::openapi::Binary) = "application/octet-stream"))),
     responses(
         (status = 200, description = "The results, or the preview of a dry run.", content(
-            (Vec<u8> = "application/zip"),
+            (inline(super::openapi::Binary) = "application/zip"),
             (Preview = "application/json"),
         )),
     )

@@ -52,7 +52,7 @@ fn respond(result: Result<v1::UploadResult, suppress::Error>) -> Result<(StatusC
     operation_id = "upload_suppressions",
     tag = "suppression",
     params(v1::UploadSuppressionsHeader, TenantHeader),
-    request_body(content((Vec<u8> = "application/octet-stream"))),
+    request_body(content((inline(super::openapi::Binary) = "application/octet-stream"))),
     responses(
         (status = 200, description = "The file was applied, or the result of a dry run.", body = v1::UploadResult),
         (status = 207, description = "Some rows were rejected.", body = v1::UploadResult),
@@ -80,7 +80,7 @@ pub async fn upload_suppressions(
     operation_id = "upload_removals",
     tag = "suppression",
     params(v1::UploadRemovalsHeader, TenantHeader),
-    request_body(content((Vec<u8> = "application/octet-stream"))),
+    request_body(content((inline(super::openapi::Binary) = "application/octet-stream"))),
     responses(
         (status = 200, description = "The file was applied, or the result of a dry run.", body = v1::UploadResult),
         (status = 207, description = "Some rows were rejected.", body = v1::UploadResult),
@@ -108,7 +108,7 @@ pub async fn upload_removals(
     operation_id = "upload_exemptions",
     tag = "exemption",
     params(v1::UploadExemptionsHeader, TenantHeader),
-    request_body(content((Vec<u8> = "application/octet-stream"))),
+    request_body(content((inline(super::openapi::Binary) = "application/octet-stream"))),
     responses(
         (status = 200, description = "The file was applied, or the result of a dry run.", body = v1::UploadResult),
         (status = 207, description = "Some rows were rejected.", body = v1::UploadResult),
@@ -135,7 +135,7 @@ pub async fn upload_exemptions(
     operation_id = "upload_calls",
     tag = "audit",
     params(v1::UploadCallsHeader, TenantHeader),
-    request_body(content((Vec<u8> = "application/octet-stream"))),
+    request_body(content((inline(super::openapi::Binary) = "application/octet-stream"))),
     responses(
         (status = 200, description = "The calls were recorded, or the result of a dry run.", body = v1::UploadResult),
         (status = 207, description = "Some rows were rejected.", body = v1::UploadResult),

@@ -18,6 +18,9 @@ const MAX_CHARS: usize = 2_000;
 const UNFRIENDLY: [char; 12] = ['🛑', '🖕', '👎', '🚫', '⛔', '❌', '✋', '😡', '🤬', '😠', '🙅', '📵'];
 /// Typos of "stop" that are no other word. The long keywords tolerate any two typos.
 const STOP_TYPOS: [&str; 11] = ["stpo", "sotp", "tsop", "sto", "stip", "stol", "srop", "syop", "dtop", "stob", "st0p"];
+/// Words that people run together. A word comes before any that it starts with.
+const RUN_TOGETHER: &str = "please pls stop quit dont donot no more calling calls call texting texts text messaging messages contact \
+    remove leave alone me it now";
 const LONG_KEYWORDS: [&str; 3] = ["unsubscribe", "desabonner", "desuscribir"];
 
 /// What a reply is, from the least to the most restrictive.
@@ -130,6 +133,7 @@ pub fn classify(text: &str) -> Meaning {
         }
         () if is_request && (is_invited || has(&patterns.hedge, &written)) => Meaning::Review,
         () if is_request => Meaning::OptOut,
+        () if has(&patterns.hedge, &written) && has(&patterns.keyword, &written) => Meaning::Review,
         () if has(&patterns.hint, &rest) || own.contains(UNFRIENDLY) || is_unreadable || is_only_footer => {
             Meaning::Review
         }
@@ -156,6 +160,7 @@ fn normalize(text: &str) -> String {
     for letter in text.nfkd().filter(|letter| !is_combining_mark(*letter)).flat_map(char::to_lowercase) {
         match letter {
             'a'..='z' | '0'..='9' => plain.push(letter),
+            '#' => plain.push_str(" number "),
             '\'' | '’' | '‘' | '`' | '*' | '\u{200b}'..='\u{200d}' | '\u{feff}' => {}
             '.' | ',' | '!' | '?' | ';' | ':' | '\n' | '(' | ')' | '—' | '–' | '~' | '|' => plain.push_str(" . "),
             _ => plain.push(' '),
@@ -167,7 +172,18 @@ fn normalize(text: &str) -> String {
         // "S T O P" and "S.T.O.P."
         return spelled(&words.concat().replace('.', "")).into();
     }
-    words.into_iter().map(spelled).collect::<Vec<_>>().join(" ")
+    words.into_iter().flat_map(|word| split(word).unwrap_or_else(|| vec![spelled(word)])).collect::<Vec<_>>().join(" ")
+}
+
+/// The parts of words that are run together, as in "dontcallme".
+fn split(word: &str) -> Option<Vec<&'static str>> {
+    let (mut parts, mut rest) = (Vec::new(), word);
+    while !rest.is_empty() {
+        let part = RUN_TOGETHER.split(' ').find(|part| rest.starts_with(part))?;
+        parts.push(part);
+        rest = &rest[part.len()..];
+    }
+    Some(parts)
 }
 
 fn spelled(word: &str) -> &str {

@@ -14,7 +14,8 @@ fn any_reasonable_wording_is_an_opt_out() {
         I withdraw my permission|I'd rather not be contacted|> Sale today. Reply STOP to end\nstop|\
         Liked “Sale today. Reply STOP to end” but stop texting me|Dejen de llamarme|No me manden más mensajes|\
         Quítenme de su lista|Quiero darme de baja|Ne m'appelez plus|Arrêtez de m'écrire|Je ne veux plus recevoir de messages|\
-        Retirez mon numéro s'il vous plaît";
+        Retirez mon numéro s'il vous plaît|Stop at once|Lose my #|dontcallme|Kindly refrain from contacting me|\
+        I'd appreciate it if you didn't text me|Put a stop to these texts";
     assert_eq!(misread(texts, Meaning::OptOut), []);
 }
 
@@ -22,7 +23,7 @@ fn any_reasonable_wording_is_an_opt_out() {
 fn a_doubtful_reply_goes_to_a_person() {
     let texts = "you have the wrong guy|not interested|👎|Disliked “Sale today”|How did you get my number?|This is harassment|\
         Don't call me until March|I sent STOP by mistake|Reply STOP to opt out|不要再发了|no me interesa|mauvais numéro|\
-        too many texts from you|My father passed away";
+        too many texts from you|My father passed away|Do not call before 9, call me at noon|No need to follow up|Take me out";
     assert_eq!(misread(texts, Meaning::Review), []);
 }
 
@@ -30,7 +31,7 @@ fn a_doubtful_reply_goes_to_a_person() {
 fn a_harmless_reply_with_the_same_words_is_neither() {
     let texts = "START|HELP|yes|no|thanks|call me|cancel my appointment on Monday|stop by at noon|see you at the bus stop|weekend|\
         at the end of May|You guys never called me back|Loved “Sale today! Reply STOP to opt out”|Please don't stop the reminders|\
-        I don't want to opt out|Do not call before 9, call me at noon|Don't hesitate to call|I am trying to quit smoking|\
+        I don't want to opt out|Don't hesitate to call|I am trying to quit smoking|\
         subscribe|👍|Necesito cancelar mi cita|No me llamaron ayer|Je suis à l'arrêt de bus|N'arrêtez pas";
     assert_eq!(misread(texts, Meaning::Other), []);
 }

@@ -22,7 +22,9 @@ async fn the_document_and_its_page_are_served_and_load_nothing_from_elsewhere() 
 
 #[tokio::test]
 async fn the_openapi_reference_is_current() {
-    let document = expect(&Fake::founded(), get("/api/v1/openapi.json"), StatusCode::OK).await;
+    let mut document = expect(&Fake::founded(), get("/api/v1/openapi.json"), StatusCode::OK).await;
+    document["components"]["schemas"]["BulkCheck"]["properties"]["phone_numbers"]["maxItems"] =
+        crate::Options::default().max_bulk_rest.into();
     expect_test::expect_file![concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/openapi.json")]
         .assert_eq(&format!("{document:#}\n"));
 }
