@@ -42,7 +42,7 @@ start() {
 
 # is_logged TIME: whether the change log is complete through that time.
 is_logged() {
-    [[ "$("$DNC" backup list "$place" | awk '/complete through/ { print $NF }')" > "$1" ]]
+    [[ "$("$DNC" backup list "$place" | awk '/written through/ { print $NF }')" > "$1" ]]
 }
 catch_up() { wait_for is_logged "$(date -u +%FT%T.999Z)"; }
 
@@ -68,7 +68,7 @@ local sent = 0
 request = function()
   sent = sent + 1
   local body = string.format('{"phone_number":"+1%d555%04d","reason":"benchmark","added_by":"wrk"}', 201 + sent % 9, sent % 9973)
-  return wrk.format("POST", "/api/v1/dnc/suppress", { ["content-type"] = "application/json" }, body)
+  return wrk.format("POST", "/api/v1/dnc/suppression", { ["content-type"] = "application/json" }, body)
 end
 LUA
 single() {

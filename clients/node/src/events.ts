@@ -3,19 +3,10 @@
 import { Webhook } from 'standardwebhooks';
 
 import { DncError, isObject, parseObject } from './errors.js';
+import type { Schemas } from './models.js';
 
 /** A CloudEvent. Newer routers can send types and fields that are not documented here. */
-export interface DncEvent {
-  specversion: string;
-  id: string;
-  source: string;
-  type: string;
-  time: string;
-  severity: string;
-  subject?: string;
-  cursor?: string;
-  data: Record<string, unknown>;
-}
+export type DncEvent = Schemas['CloudEvent'];
 
 /** Returns the event in a webhook request, or throws WebhookVerificationError. `body` must be exactly as received. */
 export function verifyWebhook(

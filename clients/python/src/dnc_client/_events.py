@@ -2,30 +2,19 @@
 
 import random
 from collections.abc import Iterator, Mapping
-from typing import Any, NotRequired, TypedDict, cast
+from typing import Any, cast
 
 from standardwebhooks import Webhook
 
 from ._calls import API, query
 from ._errors import DncError, parse_object
-from .models import SubscribeEventsParametersQuery
+from .models import CloudEvent, SubscribeEventsParametersQuery
 
 PATH = f"{API}/events"
 MAX_RECONNECT_JITTER = 0.5
 
-
-class Event(TypedDict):
-    """A CloudEvent. Newer routers can send types and fields that are not documented here."""
-
-    specversion: str
-    id: str
-    source: str
-    type: str
-    time: str
-    severity: str
-    subject: NotRequired[str]
-    cursor: NotRequired[str]
-    data: dict[str, Any]
+# Newer routers can send types and fields that are not documented here.
+Event = CloudEvent
 
 
 def verify_webhook(secret: str, body: bytes | str, headers: Mapping[str, str]) -> Event:
