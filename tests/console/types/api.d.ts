@@ -15,6 +15,7 @@ declare namespace Api {
     'GET /api/v1/dnc/registries/{id}': Registry;
     'GET /api/v1/dnc/registries/{id}/syncs': Syncs;
     'GET /api/v1/dnc/reports/compliance': ComplianceReport;
+    'GET /api/v1/dnc/reviews': Reviews;
     'GET /api/v1/dnc/suppression': Suppressions;
     'GET /api/v1/dnc/tenants': Tenants;
     'POST /api/v1/dnc/calls/upload': UploadResult;
@@ -25,6 +26,8 @@ declare namespace Api {
     'POST /api/v1/dnc/registries/{id}/rollback': Activated;
     'POST /api/v1/dnc/registries/{id}/sync': StartedSync;
     'POST /api/v1/dnc/registries/{id}/versions/{version}/activate': Activated;
+    'POST /api/v1/dnc/reviews/confirm': ResolvedReviews;
+    'POST /api/v1/dnc/reviews/dismiss': ResolvedReviews;
     'POST /api/v1/dnc/scrub': ScrubPreview;
     'POST /api/v1/dnc/suppression': AddedSuppression;
     'POST /api/v1/dnc/suppression/import': ImportedSuppressions;
@@ -62,7 +65,9 @@ declare namespace Api {
     shards: Array<ClusterShard>;
   }
   interface ClusterStatus {
+    cluster_id: string;
     failures_tolerated: number;
+    findings: Array<Finding>;
     healthy: boolean;
     members: Array<ClusterMember>;
     nodes: Array<ClusterNode>;
@@ -162,6 +167,10 @@ declare namespace Api {
     unknown_rate?: number | null;
     violations_found: number;
   }
+  interface Reviews {
+    cursor: string | null;
+    reviews: Array<Review>;
+  }
   interface Suppressions {
     cursor: string | null;
     suppressions: Array<Suppression>;
@@ -238,6 +247,10 @@ declare namespace Api {
     status: string;
     sync_id?: string | null;
   }
+  interface ResolvedReviews {
+    phone_number: string;
+    resolved: number;
+  }
   interface ScrubPreview {
     notes: Array<string>;
     tables: Array<ScrubTablePreview>;
@@ -287,6 +300,14 @@ declare namespace Api {
     replicas: Array<ClusterReplica>;
     shard: number;
     suppressions: number;
+  }
+  interface Finding {
+    code: string;
+    fix: string;
+    message: string;
+    severity: string;
+    subject: string | null;
+    tenant: string | null;
   }
   interface ClusterMember {
     address: string;
@@ -493,6 +514,14 @@ declare namespace Api {
     trigger: string;
     unchanged: number;
     version?: number | null;
+  }
+  interface Review {
+    phone_number: string;
+    received_at: string;
+    review_id: string;
+    scope: string;
+    source: string;
+    text: string;
   }
   interface Suppression {
     added_at?: string;

@@ -14,7 +14,9 @@ export default function reviews(page, changed) {
       const { phone_number = '', review_id = '' } = review;
       const json = { phone_number, review_ids: [review_id], reviewed_by: fields.reviewed_by ?? '' };
       await (
-        isOptOut ? call('POST /api/v1/dnc/reviews/confirm', { json }) : call('POST /api/v1/dnc/reviews/dismiss', { json })
+        isOptOut
+          ? call('POST /api/v1/dnc/reviews/confirm', { json })
+          : call('POST /api/v1/dnc/reviews/dismiss', { json })
       ).finally(() => {
         waiting.refresh();
         changed();
