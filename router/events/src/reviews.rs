@@ -10,7 +10,7 @@ use crate::Error;
 
 /// The reason of an opt-out that came as a text message.
 pub const BY_TEXT: &str = "asked by text message";
-/// A number with this many opt-outs gets no further review, so that there is always room for a STOP.
+/// When a number has this many entries, its next doubtful reply counts as an opt-out: a shard stores only so many for one number.
 const MAX_ENTRIES: usize = 16;
 
 /// Adds, lists and resolves reviews.
@@ -29,9 +29,13 @@ impl Reviews {
 
     /// Blocks a number for the opt-out that a reply may be.
     pub(crate) async fn add(&self, tenant: TenantId, opt_out: Addition) -> Result<(), suppress::Error> {
-        if self.of_number(tenant, &opt_out.phone_number).await?.len() < MAX_ENTRIES {
+        let entries = self.of_number(tenant, &opt_out.phone_number).await?;
+        let has_opted_out = |entry: &v1::Suppression| entry.reason == BY_TEXT && entry.scope == opt_out.scope;
+        if entries.len() < MAX_ENTRIES {
             let (reason, origin) = (REVIEW_REASON.into(), Origin::Company.as_str().into());
             self.0.add(tenant, Addition { reason, origin, ..opt_out }).await?;
+        } else if !entries.iter().any(has_opted_out) {
+            self.0.add(tenant, opt_out).await?;
         }
         Ok(())
     }

@@ -131,7 +131,7 @@ fn of_webhook(webhook: &v1::Webhook, now_ms: u64, flag: &str) -> Vec<Finding> {
         "wait, or make the receiver faster; new single opt-outs go first".into(),
     );
     let is_refusing = ms(&webhook.last_refusal_at).is_some_and(|at_ms| at_ms + DAY_MS > now_ms)
-        && ms(&webhook.last_refusal_at) > ms(&webhook.last_message_at);
+        && ms(&webhook.last_refusal_at) >= ms(&webhook.last_message_at);
     let what = format!("rejected its last request at {}, so opt-outs may be lost", webhook.last_refusal_at);
     add(is_refusing, Warning, "inbound_refused", what, format!("see why with dnc webhook list{flag}"));
     found

@@ -22,8 +22,8 @@ use crate::{Error, Reviews, telemetry};
 
 /// Most digits of a short code.
 const SHORT_CODE: usize = 6;
-/// The time for the customer's URL. Bandwidth waits 10 seconds for a response.
-const FORWARD: Duration = Duration::from_secs(8);
+/// The time for the customer's URL. It must end before the request's own time limit.
+const FORWARD: Duration = Duration::from_secs(5);
 /// The largest TwiML response that is passed on, in bytes.
 const MAX_TWIML: usize = 64 << 10;
 /// Marks a forwarded request, which is never forwarded again.
@@ -89,7 +89,7 @@ impl Webhooks {
         let meaning = match () {
             () if is_nobody => Meaning::Other,
             () if message.is_marked => Meaning::OptOut,
-            () => message.texts.iter().map(|text| replies::classify(text)).max().unwrap_or(Meaning::Review),
+            () => replies::classify_parts(&message.texts),
         };
         // A message that comes again, or is played again by somebody who saw it, adds nothing.
         let named = format!("{tenant} {name} {} {} {}", from.scope, message.from, message.id);

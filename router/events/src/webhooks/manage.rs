@@ -113,7 +113,10 @@ impl Webhooks {
         if overlap_s > MAX_OVERLAP_S {
             return Err(Invalid::new("overlap_s", "must be at most 30 days").into());
         }
-        if asked.rotate || !asked.secret.is_empty() {
+        // A repeated update must not end the overlap of the secret before, unless it asks for that.
+        let is_repeated = asked.overlap_s.is_none()
+            && self.secrets.open(Of(webhook.id), &webhook.secret).is_ok_and(|own| own == asked.secret);
+        if asked.rotate || !(asked.secret.is_empty() || is_repeated) {
             let secret;
             (secret, made) = self.seal(webhook.id, &webhook.direction, &asked.secret)?;
             previous = Some((std::mem::replace(&mut webhook.secret, secret), now_ms() + u64::from(overlap_s) * 1_000));

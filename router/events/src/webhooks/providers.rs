@@ -84,7 +84,7 @@ fn spellings(given: &str) -> Vec<String> {
 }
 
 /// Where Telnyx puts the text of an SMS, an RCS message or suggestion, and a WhatsApp message, button or edit.
-const TELNYX_TEXTS: [&str; 12] = [
+const TELNYX_TEXTS: [&str; 13] = [
     "/text",
     "/body/text",
     "/body/text/body",
@@ -97,6 +97,7 @@ const TELNYX_TEXTS: [&str; 12] = [
     "/body/interactive/list_reply/title",
     "/body/edit/message/text/body",
     "/body/reaction/emoji",
+    "/subject",
 ];
 const BANDWIDTH_INBOUND: [&str; 2] = ["message-received", "suggestion-response"];
 
@@ -190,6 +191,10 @@ impl Request<'_> {
                 let is_report =
                     field("MessageStatus").or(field("SmsStatus")).is_some_and(|status| !status.starts_with("receiv"));
                 let from = field("From").ok_or_else(unreadable)?;
+                // WhatsApp may name the sender by a user ID, such as US.1234.
+                let from = field("WaId")
+                    .filter(|_| from.starts_with("whatsapp:") && from.contains('.'))
+                    .map_or(from, |digits| format!("+{digits}"));
                 let message = Text {
                     id: field("MessageSid").unwrap_or_default(),
                     // Other channels than SMS stand before it, as in whatsapp:+12015550100.

@@ -12,8 +12,10 @@ use regex::bytes::{Regex, RegexBuilder};
 use unicode_normalization::UnicodeNormalization;
 use unicode_normalization::char::is_combining_mark;
 
-/// Longer messages are cut, which bounds the work.
-const MAX_CHARS: usize = 2_000;
+/// Only the start of a longer message is read, which bounds the work, and it needs at least a review.
+const MAX_CHARS: usize = 8_192;
+/// Separates clauses. Unlike a period, it is a word to a regular expression.
+const BREAK: &str = "_";
 /// Emoji that may mean "stop".
 const UNFRIENDLY: [char; 12] = ['🛑', '🖕', '👎', '🚫', '⛔', '❌', '✋', '😡', '🤬', '😠', '🙅', '📵'];
 /// Typos of "stop" that are no other word. The long keywords tolerate any two typos.
@@ -21,6 +23,9 @@ const STOP_TYPOS: [&str; 11] = ["stpo", "sotp", "tsop", "sto", "stip", "stol", "
 /// Words that people run together. A word comes before any that it starts with.
 const RUN_TOGETHER: &str = "please pls stop quit dont donot no more calling calls call texting texts text messaging messages contact \
     remove leave alone me it now";
+/// Words that are recognized with two neighboring letters swapped, or with one letter missing or repeated.
+const COMMON: &str = "contact contacting remove delete cancel calling texting messaging messages number sending anymore interested \
+    llamar llamen llamando mensajes appeler arretez";
 const LONG_KEYWORDS: [&str; 3] = ["unsubscribe", "desabonner", "desuscribir"];
 
 /// What a reply is, from the least to the most restrictive.
@@ -62,7 +67,7 @@ static PATTERNS: LazyLock<Patterns> = LazyLock::new(|| {
     }
     let section = |name: &str| {
         let (_, patterns) = sections.iter().find(|(own, _)| *own == name).expect("the section exists");
-        RegexBuilder::new(&format!(r"\b(?:{})\b", patterns.join("|")))
+        RegexBuilder::new(&format!(r"\b(?:{})\b", patterns.join("|").replace(r"\w", "[a-z0-9]").replace(r"\.", BREAK)))
             .unicode(false)
             .build()
             .expect("the patterns are valid")
@@ -95,11 +100,23 @@ impl Meaning {
     }
 }
 
-/// Classifies a reply.
+/// Classifies a message by its visible text, which is first, and its other parts, such as a button's payload.
+pub fn classify_parts(parts: &[String]) -> Meaning {
+    let of_part = |(at, part): (usize, &String)| match classify(part) {
+        // The payload of a button "Cancel appointment" may be "cancel".
+        Meaning::OptOut if at > 0 && without(&PATTERNS.everyday, &normalize(part)).is_empty() => Meaning::Review,
+        meaning => meaning,
+    };
+    parts.iter().enumerate().map(of_part).max().unwrap_or(Meaning::Review)
+}
+
+/// Classifies a text.
 pub fn classify(text: &str) -> Meaning {
-    let text: String = text.chars().take(MAX_CHARS).collect();
+    if let Some((end, _)) = text.char_indices().nth(MAX_CHARS) {
+        return classify(&text[..end]).max(Meaning::Review);
+    }
     let patterns = &*PATTERNS;
-    let own = without_quotes(&text);
+    let own = without_quotes(text);
     let full = normalize(&own);
     let (unsigned, is_quoting) = (without(&patterns.signature, &full), patterns.footer.is_match(full.as_bytes()));
     let written = without(&patterns.footer, &unsigned);
@@ -115,11 +132,17 @@ pub fn classify(text: &str) -> Meaning {
         (has(&patterns.keyword, &words) && !without(&patterns.keyword, &words).contains(char::is_alphanumeric))
             .then(|| has(&patterns.everyday, &words))
     };
-    let is_short = written.split_whitespace().filter(|word| *word != ".").count() <= 5;
+    let is_short = written.split_whitespace().filter(|word| *word != BREAK).count() <= 5;
+    let is_near_stop = |word: &str| {
+        word.starts_with('s')
+            && strsim::damerau_levenshtein(word, "stop")
+                <= 1 + usize::from(word.starts_with("st") && word.ends_with('p'))
+    };
+    let is_garbled = is_near_stop(without(&patterns.filler, &rest).trim_matches(['_', ' ']));
     // "Cancel" alone is an opt-out, but as one sentence among many it may be about an order.
-    let keyword = rest.split('.').filter_map(bare).map(|is_everyday| is_short || !is_everyday).max();
+    let keyword = rest.split(BREAK).filter_map(bare).map(|is_everyday| is_short || !is_everyday).max();
     let is_request = has(&patterns.request, &rest);
-    let is_invited = has(&patterns.invitation, &without(&patterns.request, &written));
+    let is_invited = patterns.invitation.is_match(&patterns.request.replace_all(written.as_bytes(), BREAK.as_bytes()));
     match () {
         () if has(&patterns.threat, &written) => Meaning::OptOut,
         () if keyword == Some(true) && !has(&patterns.hedge, &written) && !is_invited => Meaning::OptOut,
@@ -134,7 +157,12 @@ pub fn classify(text: &str) -> Meaning {
         () if is_request && (is_invited || has(&patterns.hedge, &written)) => Meaning::Review,
         () if is_request => Meaning::OptOut,
         () if has(&patterns.hedge, &written) && has(&patterns.keyword, &written) => Meaning::Review,
-        () if has(&patterns.hint, &rest) || own.contains(UNFRIENDLY) || is_unreadable || is_only_footer => {
+        () if has(&patterns.hint, &rest)
+            || own.contains(UNFRIENDLY)
+            || is_unreadable
+            || is_garbled
+            || is_only_footer =>
+        {
             Meaning::Review
         }
         () => Meaning::Other,
@@ -154,7 +182,7 @@ fn without_quotes(text: &str) -> String {
     format!("{before}\n{}", after.rsplit_once(QUOTES).map_or("", |(_, rest)| rest))
 }
 
-/// Lowercase ASCII words without accents, apostrophes or common typos, with ` . ` between clauses.
+/// Lowercase ASCII words without accents, apostrophes or common typos, with [`BREAK`] between clauses.
 fn normalize(text: &str) -> String {
     let mut plain = String::new();
     for letter in text.nfkd().filter(|letter| !is_combining_mark(*letter)).flat_map(char::to_lowercase) {
@@ -162,15 +190,18 @@ fn normalize(text: &str) -> String {
             'a'..='z' | '0'..='9' => plain.push(letter),
             '#' => plain.push_str(" number "),
             '\'' | '’' | '‘' | '`' | '*' | '\u{200b}'..='\u{200d}' | '\u{feff}' => {}
-            '.' | ',' | '!' | '?' | ';' | ':' | '\n' | '(' | ')' | '—' | '–' | '~' | '|' => plain.push_str(" . "),
+            '.' | ',' | '!' | '?' | ';' | ':' | '\n' | '(' | ')' | '—' | '–' | '~' | '|' => {
+                plain.extend([" ", BREAK, " "])
+            }
             _ => plain.push(' '),
         }
     }
     let mut words: Vec<&str> = plain.split_whitespace().collect();
-    words.dedup_by(|next, last| *next == "." && *last == ".");
+    words.dedup_by(|next, last| *next == BREAK && *last == BREAK);
+    words.pop_if(|last| *last == BREAK);
     if words.iter().all(|word| word.len() == 1) {
         // "S T O P" and "S.T.O.P."
-        return spelled(&words.concat().replace('.', "")).into();
+        return spelled(&words.concat().replace(BREAK, "")).into();
     }
     words.into_iter().flat_map(|word| split(word).unwrap_or_else(|| vec![spelled(word)])).collect::<Vec<_>>().join(" ")
 }
@@ -197,8 +228,19 @@ fn spelled(word: &str) -> &str {
         _ => LONG_KEYWORDS
             .into_iter()
             .find(|keyword| word.len() > 7 && strsim::damerau_levenshtein(word, keyword) <= 2)
+            .or_else(|| COMMON.split(' ').find(|common| is_slip(word, common)))
             .unwrap_or(word),
     }
+}
+
+/// Whether a word is another one with a slip in its middle. A replaced letter makes real words too often.
+fn is_slip(word: &str, of: &str) -> bool {
+    let has_same_ends = word.get(..1) == of.get(..1) && (word.len() == of.len() || word.ends_with(&of[of.len() - 1..]));
+    has_same_ends
+        && word.len() <= of.len() + 1
+        && word.chars().all(|letter| of.contains(letter))
+        && strsim::damerau_levenshtein(word, of) == 1
+        && (word.len() != of.len() || strsim::levenshtein(word, of) == 2)
 }
 
 /// The text without its matches.

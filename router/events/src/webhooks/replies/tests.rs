@@ -15,7 +15,8 @@ fn any_reasonable_wording_is_an_opt_out() {
         Liked “Sale today. Reply STOP to end” but stop texting me|Dejen de llamarme|No me manden más mensajes|\
         Quítenme de su lista|Quiero darme de baja|Ne m'appelez plus|Arrêtez de m'écrire|Je ne veux plus recevoir de messages|\
         Retirez mon numéro s'il vous plaît|Stop at once|Lose my #|dontcallme|Kindly refrain from contacting me|\
-        I'd appreciate it if you didn't text me|Put a stop to these texts";
+        I'd appreciate it if you didn't text me|Put a stop to these texts|Can you please stop?|do not contcat me|remvoe me|\
+        Don't call me. Thanks|no me esten yamando|Would you mind removing me from these alerts";
     assert_eq!(misread(texts, Meaning::OptOut), []);
 }
 
@@ -23,7 +24,8 @@ fn any_reasonable_wording_is_an_opt_out() {
 fn a_doubtful_reply_goes_to_a_person() {
     let texts = "you have the wrong guy|not interested|👎|Disliked “Sale today”|How did you get my number?|This is harassment|\
         Don't call me until March|I sent STOP by mistake|Reply STOP to opt out|不要再发了|no me interesa|mauvais numéro|\
-        too many texts from you|My father passed away|Do not call before 9, call me at noon|No need to follow up|Take me out";
+        too many texts from you|My father passed away|Do not call before 9, call me at noon|No need to follow up|Take me out|\
+        STOO|plz stahp|I never said stop";
     assert_eq!(misread(texts, Meaning::Review), []);
 }
 
@@ -38,6 +40,14 @@ fn a_harmless_reply_with_the_same_words_is_neither() {
 
 #[test]
 fn any_text_is_classified() {
-    assert_eq!(classify(&"stop by . ".repeat(10_000)), Meaning::Other);
+    let long = |times| "We had a lovely time. ".repeat(times) + "Stop texting me.";
+    assert_eq!([long(200), long(10_000)].map(|text| classify(&text)), [Meaning::OptOut, Meaning::Review]);
     assert!(["", "\"", "Liked “", ">", "\u{0}", "İ"].map(classify).iter().all(|meaning| *meaning != Meaning::OptOut));
+}
+
+#[test]
+fn a_buttons_payload_is_an_opt_out_unless_it_is_an_everyday_word() {
+    let of = |parts: &[&str]| classify_parts(&parts.iter().map(ToString::to_string).collect::<Vec<_>>());
+    let found = [of(&["Later", "STOP"]), of(&["Cancel appointment", "cancel"]), of(&["Cancel", "cancel"]), of(&[])];
+    assert_eq!(found, [Meaning::OptOut, Meaning::Review, Meaning::OptOut, Meaning::Review]);
 }
