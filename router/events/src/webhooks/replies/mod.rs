@@ -1,8 +1,10 @@
 //! What a text reply means, in English, Spanish or French. Pure.
 //!
 //! The law names some words and counts any other reasonable wording (47 CFR 64.1200(a)(10)). A missed opt-out is a violation, and a
-//! wrong one permanently ends a customer's exemptions, so everything in between goes to a person. The phrases are in `patterns.txt`.
+//! wrong one permanently ends a customer's exemptions, so everything in between goes to a person. The phrases in `patterns.txt`
+//! decide what they can. A model that learns from `examples.tsv` judges the rest.
 
+mod model;
 #[cfg(test)]
 mod tests;
 
@@ -12,8 +14,14 @@ use regex::bytes::{Regex, RegexBuilder};
 use unicode_normalization::UnicodeNormalization;
 use unicode_normalization::char::is_combining_mark;
 
+use self::model::Model;
+
 /// Only the start of a longer message is read, which bounds the work, and it needs at least a review.
 const MAX_CHARS: usize = 8_192;
+/// The scores from which a reply is an opt-out, needs a review, and needs one if it has a word that opt-outs often have.
+const CERTAIN: f32 = 0.95;
+const POSSIBLE: f32 = 0.3;
+const UNLIKELY: f32 = 0.1;
 /// Separates clauses. Unlike a period, it is a word to a regular expression.
 const BREAK: &str = "_";
 /// Emoji that may mean "stop".
@@ -52,6 +60,8 @@ struct Patterns {
     invitation: Regex,
     hedge: Regex,
     hint: Regex,
+    refusal: Regex,
+    mention: Regex,
 }
 
 static PATTERNS: LazyLock<Patterns> = LazyLock::new(|| {
@@ -86,7 +96,14 @@ static PATTERNS: LazyLock<Patterns> = LazyLock::new(|| {
         invitation: section("invitation"),
         hedge: section("hedge"),
         hint: section("hint"),
+        refusal: section("refusal"),
+        mention: section("mention"),
     }
+});
+
+static MODEL: LazyLock<Model> = LazyLock::new(|| {
+    let examples = include_str!("examples.tsv").lines().filter_map(|line| line.split_once('\t'));
+    Model::train(examples.map(|(label, text)| (normalize(&text.replace("\\n", "\n")), label == "opt-out")))
 });
 
 impl Meaning {
@@ -122,51 +139,50 @@ pub fn classify(text: &str) -> Meaning {
     let written = without(&patterns.footer, &unsigned);
     let rest = without(&patterns.harmless, &written);
     let has = |pattern: &Regex, text: &str| pattern.is_match(text.as_bytes());
-    let is_unreadable = own
-        .nfkd()
-        .filter(|letter| letter.is_alphabetic())
-        .any(|letter| letter > '\u{24f}' && !is_combining_mark(letter));
-    let is_only_footer = is_quoting && !written.contains(char::is_alphanumeric);
+    let is_short = written.split_whitespace().filter(|word| *word != BREAK).count() <= 5;
     let bare = |clause: &str| {
         let words = without(&patterns.filler, clause);
         (has(&patterns.keyword, &words) && !without(&patterns.keyword, &words).contains(char::is_alphanumeric))
             .then(|| has(&patterns.everyday, &words))
     };
-    let is_short = written.split_whitespace().filter(|word| *word != BREAK).count() <= 5;
-    let is_near_stop = |word: &str| {
-        word.starts_with('s')
-            && strsim::damerau_levenshtein(word, "stop")
-                <= 1 + usize::from(word.starts_with("st") && word.ends_with('p'))
-    };
-    let is_garbled = is_near_stop(without(&patterns.filler, &rest).trim_matches(['_', ' ']));
     // "Cancel" alone is an opt-out, but as one sentence among many it may be about an order.
     let keyword = rest.split(BREAK).filter_map(bare).map(|is_everyday| is_short || !is_everyday).max();
-    let is_request = has(&patterns.request, &rest);
+    let (is_request, is_refusal) = (has(&patterns.request, &rest), has(&patterns.refusal, &rest));
+    let (is_hedged, is_limited) = (has(&patterns.hedge, &written), has(&patterns.limit, &written));
     let is_invited = patterns.invitation.is_match(&patterns.request.replace_all(written.as_bytes(), BREAK.as_bytes()));
+    let is_mentioned = has(&patterns.mention, &rest);
+    // A harmless phrase, such as "don't stop", misleads the model, so it is left out unless the model is certain.
+    let score = Some(MODEL.score(&written)).filter(|score| *score >= CERTAIN).unwrap_or_else(|| MODEL.score(&rest));
+    let is_certain = score >= CERTAIN && is_mentioned && is_refusal && rest == written;
+    let is_possible = score >= if is_mentioned { UNLIKELY } else { POSSIBLE } && !rest.is_empty();
+    let is_doubtful = has(&patterns.hint, &rest)
+        || (is_hedged && has(&patterns.keyword, &written))
+        || (is_quoting && !written.contains(char::is_alphanumeric))
+        || is_near_stop(without(&patterns.filler, &rest).trim_matches(['_', ' ']))
+        || own.contains(UNFRIENDLY)
+        || has_other_script(&own);
     match () {
         () if has(&patterns.threat, &written) => Meaning::OptOut,
-        () if keyword == Some(true) && !has(&patterns.hedge, &written) && !is_invited => Meaning::OptOut,
+        () if keyword == Some(true) && !is_hedged && !is_invited => Meaning::OptOut,
         () if keyword.is_some() => Meaning::Review,
-        () if is_request && has(&patterns.limit, &written) => {
-            if is_invited {
-                Meaning::Other
-            } else {
-                Meaning::Review
-            }
-        }
-        () if is_request && (is_invited || has(&patterns.hedge, &written)) => Meaning::Review,
-        () if is_request => Meaning::OptOut,
-        () if has(&patterns.hedge, &written) && has(&patterns.keyword, &written) => Meaning::Review,
-        () if has(&patterns.hint, &rest)
-            || own.contains(UNFRIENDLY)
-            || is_unreadable
-            || is_garbled
-            || is_only_footer =>
-        {
-            Meaning::Review
-        }
+        () if is_request && is_limited && is_invited => Meaning::Other,
+        () if (is_request || is_certain) && (is_limited || is_invited || is_hedged) => Meaning::Review,
+        () if is_request && !is_short && score < UNLIKELY => Meaning::Review,
+        () if is_request || is_certain => Meaning::OptOut,
+        () if is_doubtful || (is_possible && (is_refusal || !is_invited)) => Meaning::Review,
         () => Meaning::Other,
     }
+}
+
+/// Whether it has letters that are not Latin.
+fn has_other_script(text: &str) -> bool {
+    text.nfkd().any(|letter| letter.is_alphabetic() && letter > '\u{24f}' && !is_combining_mark(letter))
+}
+
+/// Whether a whole reply may be a mistyped "stop".
+fn is_near_stop(text: &str) -> bool {
+    let typos = if text.starts_with("st") && text.ends_with('p') { 2 } else { 1 };
+    text.starts_with('s') && strsim::damerau_levenshtein(text, "stop") <= typos
 }
 
 /// The text without quoted lines, and without the message that a reaction quotes.

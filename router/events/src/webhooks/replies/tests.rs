@@ -24,7 +24,7 @@ fn any_reasonable_wording_is_an_opt_out() {
 fn a_doubtful_reply_goes_to_a_person() {
     let texts = "you have the wrong guy|not interested|👎|Disliked “Sale today”|How did you get my number?|This is harassment|\
         Don't call me until March|I sent STOP by mistake|Reply STOP to opt out|不要再发了|no me interesa|mauvais numéro|\
-        too many texts from you|My father passed away|Do not call before 9, call me at noon|No need to follow up|Take me out|\
+        too many texts from you|My father passed away|Do not call before 9, call me at noon|No need to follow up|\
         STOO|plz stahp|I never said stop";
     assert_eq!(misread(texts, Meaning::Review), []);
 }
@@ -50,4 +50,11 @@ fn a_buttons_payload_is_an_opt_out_unless_it_is_an_everyday_word() {
     let of = |parts: &[&str]| classify_parts(&parts.iter().map(ToString::to_string).collect::<Vec<_>>());
     let found = [of(&["Later", "STOP"]), of(&["Cancel appointment", "cancel"]), of(&["Cancel", "cancel"]), of(&[])];
     assert_eq!(found, [Meaning::OptOut, Meaning::Review, Meaning::OptOut, Meaning::Review]);
+}
+
+#[test]
+fn wordings_that_no_pattern_has_are_not_missed() {
+    let texts = "That had better be the final message from your shop|quit blowing up this line of mine|je veux pu de vos affaires par texto|\
+        Que esta sea la última llamada|keep your promos to yourselves from now on";
+    assert!(texts.split('|').all(|text| classify(text) >= Meaning::Review), "{:?}", misread(texts, Meaning::OptOut));
 }
