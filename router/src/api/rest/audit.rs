@@ -120,7 +120,7 @@ async fn prove(
     responses(
         (status = 200, description = "The records.", content(
             (String = "text/csv"),
-            (inline(super::openapi::Binary) = "application/vnd.apache.parquet"),
+            (Vec<u8> = "application/vnd.apache.parquet"),
         )),
         (status = 409, description = "This router has no audit archive, or the archive is corrupt."),
     )

@@ -134,7 +134,7 @@ enum Stopped {
     tag = "import",
     params(ImportParams),
     request_body(content(
-        (inline(super::openapi::Binary) = "application/octet-stream"),
+        (Vec<u8> = "application/octet-stream"),
         (ImportForm = "multipart/form-data"),
     )),
     responses(
