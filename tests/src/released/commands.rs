@@ -116,7 +116,8 @@ impl Usage {
                 required.push(word.to_owned());
                 // Its value.
                 words.next();
-            } else if word.starts_with('<') {
+            } else if word.starts_with('<') && !word.contains(">|") && !word.ends_with(">>") {
+                // A choice of flags counts once, whatever values they take.
                 required.push("<>".to_owned());
             }
         }
