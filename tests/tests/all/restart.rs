@@ -91,7 +91,10 @@ async fn compare(cluster: &Cluster, known: &Known) -> Result<()> {
     for index in 0..cluster.routers.len() {
         let router = cluster.router(index).await?;
         let registries = router.registries().await?;
-        ensure!(registries == known.registries, "before: {:?}\nnow: {registries:?}", known.registries);
+        // Background changes may raise the revision.
+        let is_kept =
+            registries.registries == known.registries.registries && registries.revision >= known.registries.revision;
+        ensure!(is_kept, "before: {:?}\nnow: {registries:?}", known.registries);
         for (expected, of) in [
             (Verdict::Listed, &numbers.listed),
             (Verdict::Clear, &numbers.clear),
