@@ -101,7 +101,7 @@ pub enum Error {
     /// No single backup fits the request.
     #[error("{0}")]
     NoChoice(String),
-    /// Whoever can write a backup could make themselves an admin.
+    /// Otherwise, write access to a backup would grant admin access.
     #[error("only an admin key may restore API keys")]
     KeysNeedAdmin,
     /// Something is there already.
