@@ -26,7 +26,7 @@ SEED ?= 1
 MINUTES ?= 1
 SEEDS ?= 3
 
-.PHONY: help setup areas build dist tools pgo demo test test-upgrade test-upgrade-offline api-test client-test clients test-clients test-console test-helm test-dashboards test-chart deb test-deb test-deb-image image compose-up test-image test-kubernetes lint reference deny bench bench-compare bench-scrub bench-backup flame bench-growth bench-opt-outs bench-exemptions bench-audit bench-events bench-scaling bench-national instructions sim chaos chaos-smoke chaos-mutants fuzz nightly ci
+.PHONY: help setup areas build dist tools pgo demo test test-upgrade test-upgrade-offline api-test client-test clients test-clients test-hours test-console test-helm test-dashboards test-chart deb test-deb test-deb-image image compose-up test-image test-kubernetes lint reference deny bench bench-compare bench-scrub bench-backup flame bench-growth bench-opt-outs bench-exemptions bench-audit bench-events bench-scaling bench-national instructions sim chaos chaos-smoke chaos-mutants fuzz nightly ci
 
 help:        ## list the targets
 	@grep -E '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/:.*## +/\t/' | expand -t 22
@@ -80,6 +80,9 @@ clients:     ## lint and build the Python and Node clients, into clients/ in the
 test-clients: build clients ## install both client packages, and test them while routers are killed and paused
 	DNC=$(DNC) tests/clients/run.sh
 
+test-hours: build ## compare the calling hours of 100,000 queries with an independent model
+	DNC=$(abspath $(DNC)) "$$(tools/python.sh tests/hours/requirements.txt)" -m pytest -q -p no:cacheprovider tests/hours
+
 test-console: build ## lint and type-check the console, and test it in Chromium; needs Node.js 20
 	@tools/setup.sh --console
 	tests/console/run.sh lint
@@ -131,8 +134,9 @@ reference: setup ## regenerate docs/reference/ from the code; `make test` fails 
 deny:        ## check the licenses and sources of all dependencies against deny.toml
 	"$$(dirname "$$(tools/python.sh tools/cargo-deny.txt)")/cargo-deny" check bans licenses sources
 
-areas:       ## check the area code table against its source. ARGS=--write regenerates it
+areas:       ## check the area code and time zone tables against their sources. ARGS=--write regenerates them
 	"$$(tools/python.sh tools/areas.txt)" tools/areas.py core/src/place/areas.txt $(ARGS)
+	"$$(tools/python.sh tools/areas.txt)" tools/zones.py core/src/policy/zones.txt $(ARGS)
 
 bench: build ## run the microbenchmarks, then load-test a single-process cluster
 	cargo bench --workspace
@@ -215,7 +219,7 @@ nightly:     ## the checks that are too slow for CI: slow tests, upgrades, simul
 	$(MAKE) test-upgrade test-upgrade-offline
 	$(MAKE) sim SEEDS=500
 	$(MAKE) api-test EXAMPLES=50 SECONDS_MAX=3600
-	$(MAKE) client-test test-clients instructions test-console test-dashboards test-chart test-image test-deb test-deb-image
+	$(MAKE) client-test test-clients test-hours instructions test-console test-dashboards test-chart test-image test-deb test-deb-image
 	$(MAKE) fuzz
 	$(MAKE) chaos MINUTES=2
 
