@@ -185,6 +185,27 @@ service:
   httpNodePort: 0
   loadBalancerSourceRanges: []
 
+# Listeners for dialers, switches and proxies (docs/integrations/listeners.md). Their settings are the tables integrations,
+# resp and sip in router.config.
+integrations:
+  # The HTTP integrations, on port 7484 of the Service NAME-integrations.
+  http: false
+  # The Redis protocol, on port 6379 of the same Service.
+  resp: false
+  # SIP over UDP and TCP, on port 5060 of the Service NAME-sip. Requires router.config.sip.peers.
+  sip: false
+  # SIP over TLS, on port 5061 of the same Service. Also requires sipTlsSecret.
+  sipTls: false
+  # A Secret with tls.crt and tls.key, mounted at /etc/dnc-sip-tls. It can also hold the file for sip.tls_client_ca.
+  sipTlsSecret: ""
+  # A Secret with the SIP peers' API keys, mounted at /etc/dnc-sip-keys.
+  sipKeysSecret: ""
+  # Applies to both Services.
+  service:
+    type: ClusterIP
+    annotations: {}
+    loadBalancerSourceRanges: []
+
 # How the pods of a role are spread: DoNotSchedule, ScheduleAnyway or None. Two voters or replicas on one machine fail
 # together. On a single-machine cluster, set hosts to ScheduleAnyway.
 topologySpread:
@@ -216,6 +237,8 @@ networkPolicy:
   enabled: true
   # The `from` of the rule for clients. Default: every pod in the Kubernetes cluster.
   callers: []
+  # The `from` of the rule for the integrations' listeners. Default: the same as callers.
+  switches: []
   # The `from` of the rule for metrics. Default: any source.
   monitoring: []
 

@@ -34,6 +34,9 @@ def test_every_service_selects_pods_that_have_its_ports(objects):
         assert len(backends) == 1, service["metadata"]["name"]
         ports = ports_of(template(backends[0])["spec"])
         for port in spec["ports"]:
+            if port["name"] == "sip-udp":
+                assert (port["protocol"], port["targetPort"]) == ("UDP", ports["sip"])
+                continue
             assert port["targetPort"] in ports, service["metadata"]["name"]
             assert port["name"] == port["targetPort"], "ports have one name everywhere"
             assert port["protocol"] == "TCP"
@@ -91,6 +94,8 @@ def test_listening_ports_are_the_ports_of_the_containers(objects):
         "router": {"grpc_listen": "grpc", "http_listen": "http", "metrics_listen": "metrics"},
     }.items():
         settings = tomllib.loads(config(objects, role))
+        optional = {"integrations_listen": "integrations", "resp_listen": "resp", "sip_listen": "sip", "sip_tls_listen": "sip-tls"}
+        keys |= {key: name for key, name in optional.items() if key in settings}
         one = [w for w in workloads(objects) if w["metadata"]["name"] == f"{RELEASE}-{role}"][0]
         ports = ports_of(template(one)["spec"])
         assert {name: int(settings[key].split(":")[1]) for key, name in keys.items()} == ports

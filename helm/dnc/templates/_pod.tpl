@@ -12,11 +12,20 @@
 
 [{{ $table }}]
 {{- range $key, $value := $settings }}
-{{ $key }} = {{ toJson $value }}
+{{ $key }} = {{ include "dnc.tomlValue" (list $value) }}
 {{- end }}
 {{- end }}
 {{- end }}
 {{ end -}}
+
+{{/* A value inside a table. A map becomes an inline table, because JSON objects are not TOML. Takes (list value). */}}
+{{- define "dnc.tomlValue" -}}
+{{- if kindIs "map" (first .) -}}
+{{- $pairs := list -}}
+{{- range $key, $value := first . }}{{ $pairs = append $pairs (printf "%s = %s" (toJson $key) (include "dnc.tomlValue" (list $value))) }}{{ end -}}
+{{- printf "{%s}" (join ", " $pairs) -}}
+{{- else }}{{ toJson (first .) }}{{ end -}}
+{{- end -}}
 
 {{/* Takes (list root role values-of-the-role). */}}
 {{- define "dnc.podMetadata" -}}

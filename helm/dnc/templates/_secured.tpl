@@ -122,7 +122,10 @@ ca.crt callers trust) and key (the Secret with the first admin's key), both empt
 {{/* Names by which callers reach the routers, JSON: of the Services, of a forwarded port, and the operator's own. */}}
 {{- define "dnc.routerHosts" -}}
 {{- $hosts := list -}}
-{{- range $service := list (include "dnc.fullname" .) (printf "%s-router" (include "dnc.fullname" .)) -}}
+{{- $services := list (include "dnc.fullname" .) (printf "%s-router" (include "dnc.fullname" .)) -}}
+{{- $integrations := default dict .Values.integrations -}}
+{{- if or $integrations.http $integrations.resp }}{{ $services = append $services (printf "%s-integrations" (include "dnc.fullname" .)) }}{{ end -}}
+{{- range $service := $services -}}
 {{- $inside := printf "%s.%s" $service $.Release.Namespace -}}
 {{- $hosts = concat $hosts (list $service $inside (printf "%s.svc" $inside) (printf "%s.svc.%s" $inside $.Values.clusterDomain)) -}}
 {{- end -}}

@@ -42,5 +42,7 @@
 {{- $_ := set $set "meta" (include "dnc.addresses" (list . "meta" 0 .Values.meta.replicas 7410) | fromJsonArray) -}}
 {{- $_ := set $set "nodes" (include "dnc.addresses" (list . "node" 0 .Values.founding.replication 7420) | fromJsonArray) -}}
 {{- if or .Values.secretKey.value .Values.secretKey.existingSecret }}{{ $_ := set $set "secret_key_file" "/etc/dnc-secret/key" }}{{ end -}}
+{{- range include "dnc.listeners" . | fromJsonArray }}{{ $_ := set $set .setting (printf "0.0.0.0:%d" (int .port)) }}{{ end -}}
+{{- if $set.sip_tls_listen }}{{ $_ := set $set "sip" (dict "tls_cert" "/etc/dnc-sip-tls/tls.crt" "tls_key" "/etc/dnc-sip-tls/tls.key") }}{{ end -}}
 {{- include "dnc.toml" (merge $set (deepCopy .Values.router.config)) -}}
 {{- end -}}

@@ -54,6 +54,19 @@ spec:
     {{- toYaml . | nindent 4 }}
     {{- include "dnc.peers" (list $ "operator") | nindent 4 }}
     {{- end }}
+  {{- with include "dnc.listeners" . | fromJsonArray }}
+  - ports:
+    {{- range . }}
+    - {port: {{ .port }}, protocol: TCP}
+    {{- if .udp }}
+    - {port: {{ .port }}, protocol: UDP}
+    {{- end }}
+    {{- end }}
+    {{- with or $.Values.networkPolicy.switches $.Values.networkPolicy.callers }}
+    from:
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+  {{- end }}
   - ports:
     - {port: 7483, protocol: TCP}
     {{- /* Where nobody needs a key, metrics have been read at the callers' port. */}}

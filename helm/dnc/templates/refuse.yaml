@@ -27,7 +27,7 @@
 {{- fail "router.terminationGracePeriodSeconds must be more than router.drainSeconds plus the 10 seconds that a router needs to shut down" -}}
 {{- end -}}
 {{- /* What the chart sets itself: the same key in an operator's settings would be dropped without a word. */ -}}
-{{- $own := dict "meta" (list "id" "data_dir" "listen" "raft_listen" "http_listen" "voters" "shards" "replication" "initial_nodes" "zone") "nodes" (list "data_dir" "listen" "raft_listen" "http_listen" "advertise" "advertise_raft" "zone" "meta") "router" (list "grpc_listen" "http_listen" "metrics_listen" "spool_dir" "meta" "nodes" "secret_key_file") -}}
+{{- $own := dict "meta" (list "id" "data_dir" "listen" "raft_listen" "http_listen" "voters" "shards" "replication" "initial_nodes" "zone") "nodes" (list "data_dir" "listen" "raft_listen" "http_listen" "advertise" "advertise_raft" "zone" "meta") "router" (list "grpc_listen" "http_listen" "metrics_listen" "integrations_listen" "resp_listen" "sip_listen" "sip_tls_listen" "spool_dir" "meta" "nodes" "secret_key_file") -}}
 {{- $always := list "log_format" "otlp_endpoint" "insecure" -}}
 {{- /* A release may have its certificates and keys by its own settings: as long as no value of the chart is about them. */ -}}
 {{- if (default dict .Values.tls).mode }}{{ $always = append $always "tls" }}{{ end -}}

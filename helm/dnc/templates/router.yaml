@@ -45,6 +45,9 @@ spec:
         - {name: grpc, containerPort: 7400, protocol: TCP}
         - {name: http, containerPort: 7480, protocol: TCP}
         - {name: metrics, containerPort: 7483, protocol: TCP}
+        {{- range include "dnc.listeners" . | fromJsonArray }}
+        - {name: {{ .name }}, containerPort: {{ .port }}, protocol: TCP}
+        {{- end }}
         {{- if and (include "dnc.kubeIs" (list . "1.30")) .Values.router.drainSeconds }}
         # Lets traffic move to other routers before shutdown. On older Kubernetes versions, clients retry on another router.
         lifecycle: {preStop: {sleep: {seconds: {{ .Values.router.drainSeconds }}}}}
@@ -57,6 +60,9 @@ spec:
         {{- if or .Values.secretKey.value .Values.secretKey.existingSecret }}
         - {name: secret-key, mountPath: /etc/dnc-secret, readOnly: true}
         {{- end }}
+        {{- range $name, $_ := include "dnc.sipSecrets" . | fromJson }}
+        - {name: {{ $name }}, mountPath: /etc/{{ $name }}, readOnly: true}
+        {{- end }}
         {{- include "dnc.volumeMounts" $of | nindent 8 }}
       volumes:
       - name: spool
@@ -66,6 +72,10 @@ spec:
         secret:
           secretName: {{ default (printf "%s-secret-key" (include "dnc.fullname" .)) .Values.secretKey.existingSecret }}
           items: [{key: {{ ternary .Values.secretKey.existingSecretKey "secret-key" (ne .Values.secretKey.existingSecret "") }}, path: key}]
+      {{- end }}
+      {{- range $name, $secret := include "dnc.sipSecrets" . | fromJson }}
+      - name: {{ $name }}
+        secret: {secretName: {{ $secret | quote }}}
       {{- end }}
       {{- include "dnc.volumes" $of | nindent 6 }}
 ---

@@ -29,7 +29,18 @@ nodes:
   persistence: {whenScaled: Delete}
 router:
   autoscaling: {enabled: true, minReplicas: 3, maxReplicas: 20}
-  config: {deadline_ms: 500, import: {max_at_once: 1}}
+  config:
+    deadline_ms: 500
+    import: {max_at_once: 1}
+    sip: {peers: {sbc: {sources: [192.0.2.0/24], key_file: /etc/dnc-sip-keys/sbc.key}}}
+integrations:
+  http: true
+  resp: true
+  sip: true
+  sipTls: true
+  sipTlsSecret: sip-tls
+  sipKeysSecret: sip-keys
+  service: {type: LoadBalancer, annotations: {internal: "true"}, loadBalancerSourceRanges: [192.0.2.0/24]}
 service:
   type: LoadBalancer
   annotations: {internal: "true"}

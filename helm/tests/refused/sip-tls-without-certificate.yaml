@@ -1,0 +1,2 @@
+# refused: set integrations.sipTlsSecret
+integrations: {sipTls: true}

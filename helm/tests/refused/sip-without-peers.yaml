@@ -1,0 +1,2 @@
+# refused: list your switches in router.config.sip.peers
+integrations: {sip: true}
