@@ -26,7 +26,7 @@ SEED ?= 1
 MINUTES ?= 1
 SEEDS ?= 3
 
-.PHONY: help setup areas build dist tools pgo demo test test-upgrade test-upgrade-offline api-test client-test clients test-clients test-hours test-console test-helm test-dashboards test-chart deb test-deb test-deb-image image compose-up test-image test-kubernetes lint reference deny bench bench-compare bench-scrub bench-backup flame bench-growth bench-opt-outs bench-exemptions bench-audit bench-events bench-scaling bench-national instructions sim chaos chaos-smoke chaos-mutants fuzz nightly ci
+.PHONY: help setup areas build dist tools pgo demo test test-upgrade test-upgrade-offline api-test client-test clients test-clients test-hours test-integrations test-console test-helm test-dashboards test-chart deb test-deb test-deb-image image compose-up test-image test-kubernetes lint reference deny bench bench-compare bench-listeners bench-scrub bench-backup flame bench-growth bench-opt-outs bench-exemptions bench-audit bench-events bench-scaling bench-national instructions sim chaos chaos-smoke chaos-mutants fuzz nightly ci
 
 help:        ## list the targets
 	@grep -E '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/:.*## +/\t/' | expand -t 22
@@ -82,6 +82,10 @@ test-clients: build clients ## install both client packages, and test them while
 
 test-hours: build ## compare the calling hours of 100,000 queries with an independent model
 	DNC=$(abspath $(DNC)) "$$(tools/python.sh tests/hours/requirements.txt)" -m pytest -q -p no:cacheprovider tests/hours
+
+test-integrations: build ## run the configurations of docs/integrations with Kamailio, nginx and Redis clients; needs Node.js 20
+	@tools/setup.sh --integrations
+	DNC=$(DNC) tests/integrations/run.sh
 
 test-console: build ## lint and type-check the console, and test it in Chromium; needs Node.js 20
 	@tools/setup.sh --console
@@ -145,7 +149,11 @@ bench: build ## run the microbenchmarks, then load-test a single-process cluster
 bench-compare: tools ## compare a cluster with Redis, Valkey, PostgreSQL and nginx, into docs/performance.md. ARGS="--rounds 5 --only rest_check" goes to dnc-bench
 	@tools/setup.sh --bench
 	DNC=$(DNC) tools/bench-compare.sh $(ARGS)
-	$(MAKE) bench-scrub
+	$(MAKE) bench-listeners bench-scrub ARGS=
+
+bench-listeners: tools ## compare the Redis and SIP listeners with Valkey and Kamailio, and time the scrub URL, into docs/performance.md
+	@tools/setup.sh --bench
+	DNC=$(DNC) tools/bench-compare.sh listeners $(ARGS)
 
 bench-scrub: build ## compare a scrub of 1 million rows with DuckDB, into docs/performance.md
 	"$$(tools/python.sh tools/duckdb.txt)" tools/bench_scrub.py $(DNC) docs/performance.md
@@ -219,7 +227,7 @@ nightly:     ## the checks that are too slow for CI: slow tests, upgrades, simul
 	$(MAKE) test-upgrade test-upgrade-offline
 	$(MAKE) sim SEEDS=500
 	$(MAKE) api-test EXAMPLES=50 SECONDS_MAX=3600
-	$(MAKE) client-test test-clients test-hours instructions test-console test-dashboards test-chart test-image test-deb test-deb-image
+	$(MAKE) client-test test-clients test-hours test-integrations instructions test-console test-dashboards test-chart test-image test-deb test-deb-image
 	$(MAKE) fuzz
 	$(MAKE) chaos MINUTES=2
 

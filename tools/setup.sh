@@ -5,13 +5,14 @@
 #   tools/setup.sh python   for the tests that are written in Python
 #   tools/setup.sh --tests  also an SFTP server, for the tests
 #   tools/setup.sh --rules  also Prometheus, for the tests of rules and dashboards
-#   tools/setup.sh --bench  also wrk and the servers a cluster is compared with: Redis, PostgreSQL, nginx, and Valkey (in the target directory)
+#   tools/setup.sh --bench  also wrk, SIPp and the servers to compare with: Redis, PostgreSQL, nginx, Kamailio, and Valkey (in the target directory)
 #   tools/setup.sh --chaos  also ip and nft, for the chaos suite
 #   tools/setup.sh --count  also valgrind, to count instructions
 #   tools/setup.sh --flame  also perf and inferno (from crates.io), for flame graphs
 #   tools/setup.sh --deb    also the dpkg tools and cargo-deb (from crates.io, into the target directory), to build the Debian package
 #   tools/setup.sh --test-deb  also mmdebstrap, systemd-nspawn and curl, to test the package
 #   tools/setup.sh --console   also Chromium, for the console tests. Install Node.js 20 yourself: Debian 12's is too old
+#   tools/setup.sh --integrations  also Kamailio, SIPp, nginx, curl and Perl's libcurl binding. These tests also need Node.js 20
 set -euo pipefail
 
 # Whether a file of one of these names exists.
@@ -50,8 +51,19 @@ fi
 if [ "${1:-}" = --bench ]; then
     command -v redis-server >/dev/null || missing+=(redis-server)
     any_file /usr/lib/postgresql/*/bin/initdb || missing+=(postgresql)
-    [ -x /usr/sbin/nginx ] || command -v nginx >/dev/null || missing+=(nginx)
     command -v wrk >/dev/null || missing+=(wrk)
+fi
+if [ "${1:-}" = --bench ] || [ "${1:-}" = --integrations ]; then
+    [ -x /usr/sbin/nginx ] || command -v nginx >/dev/null || missing+=(nginx)
+    [ -x /usr/sbin/kamailio ] || command -v kamailio >/dev/null || missing+=(kamailio)
+    command -v sipp >/dev/null || missing+=(sip-tester)
+fi
+if [ "${1:-}" = --integrations ]; then
+    for module in http_client:utils ndb_redis:redis tls:tls; do
+        any_file /usr/lib{,64}/{,*/}kamailio/modules/"${module%:*}".so || missing+=("kamailio-${module#*:}-modules")
+    done
+    perl -MWWW::Curl::Easy -e 1 2>/dev/null || missing+=(libwww-curl-perl)
+    command -v curl >/dev/null || missing+=(curl)
 fi
 
 # What counts the instructions of inner loops.
@@ -142,7 +154,7 @@ DEBIAN_FRONTEND=noninteractive "${sudo[@]}" apt-get install -q -y --no-install-r
 # Debian starts a server when it installs it. Benchmarks and tests start their own, so stop the ones that were just installed.
 for package in "${missing[@]}"; do
     case "$package" in
-        nginx | redis-server | postgresql | prometheus)
+        kamailio | nginx | redis-server | postgresql | prometheus)
             if [ -d /run/systemd/system ]; then
                 "${sudo[@]}" systemctl disable --now "$package"
             else

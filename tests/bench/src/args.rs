@@ -12,6 +12,8 @@ pub enum Other {
     Events(EventsArgs),
     /// How the cost of a check, memory and imports grow with the numbers, and with the nodes
     Growth(GrowthArgs),
+    /// Compare the Redis and SIP listeners with Valkey and Kamailio, and time the scrub URL
+    Listeners(ListenersArgs),
     /// The life of the whole national registry on three replicas: lists, changes, restarts, a lost node
     National(NationalArgs),
     /// What a company's own opt-outs or exemptions cost, ever more of them: adding, finding, checking, keeping
@@ -26,6 +28,32 @@ pub struct EventsArgs {
     /// How many
     #[arg(long, value_name = "N", default_value_t = 5_000, value_parser = clap::builder::RangedU64ValueParser::<usize>::new().range(1..=5_000))]
     pub subscribers: usize,
+}
+
+/// Arguments of `dnc-bench listeners`.
+#[derive(clap::Args)]
+pub struct ListenersArgs {
+    /// How many numbers are listed
+    #[arg(long, value_name = "N", default_value_t = 10_000_000)]
+    pub numbers: u64,
+    /// Rounds; figures are their medians
+    #[arg(long, value_name = "N", default_value_t = 15, value_parser = clap::value_parser!(u32).range(1..=101))]
+    pub rounds: u32,
+    /// Milliseconds for each Redis measurement in each round
+    #[arg(long, value_name = "T", default_value_t = 500, value_parser = clap::value_parser!(u64).range(100..=600_000))]
+    pub milliseconds: u64,
+    /// Calls for each SIP measurement in each round
+    #[arg(long, value_name = "N", default_value_t = 20_000, value_parser = clap::value_parser!(u32).range(100..=1_000_000))]
+    pub calls: u32,
+    /// Core of the servers
+    #[arg(long, value_name = "CORE", default_value_t = 1)]
+    pub server_core: usize,
+    /// Core of the load
+    #[arg(long, value_name = "CORE", default_value_t = 0)]
+    pub load_core: usize,
+    /// Markdown file with a section for the table, between the lines `<!-- listeners -->` and `<!-- /listeners -->`
+    #[arg(long, value_name = "FILE")]
+    pub markdown: Option<PathBuf>,
 }
 
 /// How layouts of a cluster are compared.

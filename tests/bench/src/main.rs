@@ -6,11 +6,13 @@
 //! Start at [`rounds::run`]. `workloads` are the rows of the table, `setup` its columns, and `plan` combines them. `ours`, `redis`,
 //! `postgres` and `nginx` each start a server and load it; `report` writes the results.
 //! [`events`], [`growth`], [`national`], [`opt_outs`] and [`scaling`] measure a cluster alone.
+//! [`listeners`] compares the integrations' listeners with Valkey and Kamailio.
 
 mod args;
 mod drawn;
 mod events;
 mod growth;
+mod listeners;
 mod lists;
 mod measure;
 mod national;
@@ -28,6 +30,7 @@ mod rounds;
 mod scaling;
 mod server;
 mod setup;
+mod sip;
 mod workloads;
 mod wrk;
 
@@ -46,6 +49,7 @@ fn main() -> ExitCode {
                 None => rounds::run(&args).await,
                 Some(Other::Events(args)) => events::run(args).await,
                 Some(Other::Growth(args)) => growth::run(args).await,
+                Some(Other::Listeners(args)) => listeners::run(args).await,
                 Some(Other::National(args)) => national::run(args).await,
                 Some(Other::OptOuts(args)) => opt_outs::run(args).await,
                 Some(Other::Scaling(args)) => scaling::run(args).await,

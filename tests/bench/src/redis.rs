@@ -22,8 +22,8 @@ use crate::pipe::Pipe;
 use crate::server::{self, Server};
 use crate::setup::Transport;
 
-/// The set of all numbers.
-const ALL: &str = "all";
+/// The set of all numbers, under the name that dnc's own listener uses.
+const ALL: &str = "dnc";
 /// Members of one SADD.
 const ADD_AT_ONCE: usize = 1_000;
 /// Clients, as `redis-benchmark` has them by default.
@@ -51,7 +51,7 @@ pub enum How {
 
 /// A running Redis with the numbers in it.
 pub struct Redis {
-    port: u16,
+    pub port: u16,
     /// Its port with TLS, and the CA to hold it against there.
     secured: Option<(u16, CaFile)>,
     pub server: Server,
@@ -108,31 +108,7 @@ impl Redis {
         for _ in 0..clients {
             connections.push(self.connect(transport).await?);
         }
-        let drawn = std::cell::RefCell::new(drawn);
-        let window = measure::window(window);
-        let each = connections.into_iter().map(|mut connection| {
-            let (mut tally, drawn) = (Tally::new(window), &drawn);
-            async move {
-                let (How::Many(size) | How::Each(size) | How::Packed(size)) = how;
-                let mut asked: Vec<Query> = Vec::with_capacity(size);
-                while window.goes_on() {
-                    asked.clear();
-                    asked.extend_from_slice(drawn.borrow_mut().many(size));
-                    let begun = Instant::now();
-                    connection.write(how, &asked);
-                    connection.0.flush().await?;
-                    if matches!(how, How::Many(_)) {
-                        ensure!(connection.line(b'*').await? == size as i64, "an answer is missing");
-                    }
-                    for one in &asked {
-                        ensure!((connection.integer().await? == 1) == one.listed, "a wrong answer");
-                    }
-                    tally.answered(size, begun);
-                }
-                anyhow::Ok(tally)
-            }
-        });
-        Rate::of(window, try_join_all(each).await?)
+        measure(connections, how, drawn, window).await
     }
 
     async fn connect(&self, transport: Transport) -> Result<Connection> {
@@ -143,6 +119,43 @@ impl Redis {
         };
         Pipe::connect(port, ca).await.map(Connection)
     }
+}
+
+/// Loads any server of this protocol on a plaintext loopback port, and verifies each reply.
+pub async fn ask_port(port: u16, clients: usize, how: How, drawn: &mut Drawn, window: Duration) -> Result<Rate> {
+    let mut connections = Vec::new();
+    for _ in 0..clients {
+        connections.push(Connection(Pipe::connect(port, None).await?));
+    }
+    measure(connections, how, drawn, window).await
+}
+
+async fn measure(connections: Vec<Connection>, how: How, drawn: &mut Drawn, window: Duration) -> Result<Rate> {
+    let drawn = std::cell::RefCell::new(drawn);
+    let window = measure::window(window);
+    let each = connections.into_iter().map(|mut connection| {
+        let (mut tally, drawn) = (Tally::new(window), &drawn);
+        async move {
+            let (How::Many(size) | How::Each(size) | How::Packed(size)) = how;
+            let mut asked: Vec<Query> = Vec::with_capacity(size);
+            while window.goes_on() {
+                asked.clear();
+                asked.extend_from_slice(drawn.borrow_mut().many(size));
+                let begun = Instant::now();
+                connection.write(how, &asked);
+                connection.0.flush().await?;
+                if matches!(how, How::Many(_)) {
+                    ensure!(connection.line(b'*').await? == size as i64, "an answer is missing");
+                }
+                for one in &asked {
+                    ensure!((connection.integer().await? == 1) == one.listed, "a wrong answer");
+                }
+                tally.answered(size, begun);
+            }
+            anyhow::Ok(tally)
+        }
+    });
+    Rate::of(window, try_join_all(each).await?)
 }
 
 /// Has Redis listen at a port with TLS; that, and the CA to hold it against.

@@ -108,6 +108,13 @@ impl Ours {
         Ok(Self { cluster, admin: Caller::default(), dialer: Caller::default() })
     }
 
+    /// Starts a meta voter, a node and a router in these places.
+    pub async fn start_in(places: &mut dyn Places) -> Result<Self> {
+        let mut places = Small { nodes: 1, binary: None, places };
+        let cluster = Cluster::start_in(Size { meta: 1, nodes: 1, routers: 1 }, &mut places).await?;
+        Ok(Self { cluster, admin: Caller::default(), dialer: Caller::default() })
+    }
+
     /// Starts a setup while another cluster runs. `binary` replaces the binary under test.
     pub async fn beside(setup: Setup, binary: Option<&Path>) -> Result<Self> {
         if setup.is_dev {

@@ -1,0 +1,209 @@
+//! Compares the Redis and SIP listeners with Valkey and Kamailio under the same clients, and times the scrub URL.
+
+use std::net::SocketAddr;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use dnc_core::generate::NationalList;
+use dnc_load::Query;
+use dnc_tests::cluster::{Loopback, Place, Places, Victim};
+use dnc_tests::ports;
+use dnc_tests::process::Role;
+
+use crate::args::ListenersArgs;
+use crate::drawn::Drawn;
+use crate::measure::median;
+use crate::ours::Ours;
+use crate::redis::{self, Flavor, How, Redis};
+use crate::report::{self, thousands};
+use crate::sip::{self, Kamailio};
+use crate::{lists, pin};
+
+const SEED: u64 = 1;
+/// Numbers in one scrub request.
+const SCRUBBED: usize = 50_000;
+/// Each row's title, its load, and the ratio to the peer that it should reach.
+const ROWS: [(&str, Load, f64); 4] = [
+    ("`SISMEMBER`, 64 connections", Load::Redis(64, How::Each(1)), 0.9),
+    ("`SISMEMBER`, pipelined 100 deep", Load::Redis(64, How::Each(100)), 2.5),
+    ("`SMISMEMBER` of 1,000", Load::Redis(8, How::Many(1_000)), 4.0),
+    ("SIP redirect, SIPp", Load::Sip, 0.7),
+];
+
+#[derive(Clone, Copy)]
+enum Load {
+    /// The number of connections, and what each sends.
+    Redis(usize, How),
+    Sip,
+}
+
+/// The addresses of a router's listeners.
+struct Listeners {
+    http: SocketAddr,
+    resp: SocketAddr,
+    sip: SocketAddr,
+}
+
+struct Servers {
+    cluster: Ours,
+    listeners: Listeners,
+    valkey: Redis,
+    kamailio: Kamailio,
+}
+
+/// One measurement of one server.
+struct Sample {
+    per_second: f64,
+    /// The fraction of the time that the servers' core was busy.
+    busy: f64,
+}
+
+/// The samples of a row, one for each round.
+#[derive(Default)]
+struct Samples {
+    dnc: Vec<Sample>,
+    peer: Vec<Sample>,
+}
+
+/// Starts the servers, measures, and writes the table.
+pub async fn run(args: &ListenersArgs) -> Result<()> {
+    pin::to(args.load_core)?;
+    let list = NationalList::new(SEED, args.numbers).context("read --numbers")?;
+    let (mut drawn, started) = (Drawn::new(&list, SEED), Instant::now());
+    let mut servers = Servers::start(args, &list).await?;
+    let (mut samples, mut scrubs) = (ROWS.map(|_| Samples::default()), Vec::new());
+    for round in 1..=args.rounds {
+        for ((title, load, _), samples) in ROWS.iter().zip(&mut samples) {
+            // Neither server always runs first.
+            for is_dnc in [round % 2 == 1, round % 2 == 0] {
+                let (name, own) = if is_dnc { ("dnc", &mut samples.dnc) } else { ("its peer", &mut samples.peer) };
+                let sample = servers.measure(args, *load, is_dnc, &mut drawn).await;
+                own.push(sample.with_context(|| format!("measure {title} on {name}"))?);
+            }
+        }
+        servers.cluster.resume().await?;
+        scrubs.push(scrub(servers.listeners.http, drawn.many(SCRUBBED)).await.context("measure the scrub URL")?);
+        report::say(format_args!("round {round} is done after {:.0?}", started.elapsed()));
+    }
+    let section = section(args, &servers, &samples, &scrubs);
+    report::print(&section);
+    servers.cluster.end()?;
+    args.markdown.as_ref().map_or(Ok(()), |path| report::replace(path, "listeners", &section))
+}
+
+// === impl Listeners ===
+
+impl Places for Listeners {
+    fn place(&mut self, process: Victim, data: &Path) -> Result<Place> {
+        let mut place = Loopback.place(process, data)?;
+        if process.role == Role::Router {
+            for (name, address) in [("INTEGRATIONS", self.http), ("RESP", self.resp), ("SIP", self.sip)] {
+                place.around.variables.push((format!("DNC_{name}_LISTEN"), address.to_string()));
+            }
+        }
+        Ok(place)
+    }
+}
+
+// === impl Servers ===
+
+impl Servers {
+    async fn start(args: &ListenersArgs, list: &NationalList) -> Result<Self> {
+        let (core, back) = (args.server_core, args.load_core);
+        let mut listeners = Listeners { http: ports::free()?, resp: ports::free()?, sip: ports::free()? };
+        let mut cluster = pin::during(core, back, Ours::start_in(&mut listeners)).await?;
+        let file = tempfile::NamedTempFile::new()?;
+        lists::whole(list, file.path())?;
+        cluster.load(file.path()).await?;
+        cluster.pause()?;
+        let valkey = pin::during(core, back, Redis::start(Flavor::Valkey, false)).await?;
+        valkey.load(list).await.context("load Valkey")?;
+        let kamailio = pin::during(core, back, Kamailio::start()).await?;
+        Ok(Self { cluster, listeners, valkey, kamailio })
+    }
+
+    async fn measure(&mut self, args: &ListenersArgs, load: Load, is_dnc: bool, drawn: &mut Drawn) -> Result<Sample> {
+        // An idle cluster would take CPU time from the peer.
+        if is_dnc { self.cluster.resume().await } else { self.cluster.pause() }?;
+        let (idle, all) = ticks(args.server_core)?;
+        let per_second = match load {
+            Load::Redis(clients, how) => {
+                let port = if is_dnc { self.listeners.resp.port() } else { self.valkey.port };
+                let window = Duration::from_millis(args.milliseconds);
+                pin::awake(redis::ask_port(port, clients, how, drawn, window)).await?.per_second
+            }
+            Load::Sip => {
+                // Kamailio has no list.
+                let expected = |query: &Query| Query { listed: query.listed && is_dnc, ..*query };
+                let queries: Vec<_> = drawn.many(args.calls as usize).iter().map(expected).collect();
+                sip::call(if is_dnc { self.listeners.sip } else { self.kamailio.address }, &queries)?
+            }
+        };
+        let (idle_after, all_after) = ticks(args.server_core)?;
+        Ok(Sample { per_second, busy: 1.0 - (idle_after - idle) / (all_after - all) })
+    }
+}
+
+/// The clock ticks that a core has been idle, and all of its ticks.
+fn ticks(core: usize) -> Result<(f64, f64)> {
+    let (stat, name) = (std::fs::read_to_string("/proc/stat")?, format!("cpu{core} "));
+    let line = stat.lines().find_map(|line| line.strip_prefix(&name)).context("/proc/stat lacks the core")?;
+    // user, nice, system, idle, iowait, irq, softirq, steal
+    let ticks = line.split_whitespace().take(8).map(str::parse).collect::<Result<Vec<f64>, _>>()?;
+    Ok((ticks.iter().skip(3).take(2).sum(), ticks.iter().sum()))
+}
+
+/// Scrubs the numbers as VICIdial does, verifies every row, and returns the milliseconds that the request took.
+async fn scrub(router: SocketAddr, queries: &[Query]) -> Result<f64> {
+    let numbers: Vec<_> = queries.iter().map(|query| (query.digits % 10_000_000_000).to_string()).collect();
+    let part = "Content-Disposition: form-data; name=\"phoneList\"";
+    let body = format!("--bench\r\n{part}\r\n\r\n{}\r\n--bench--\r\n", numbers.join(","));
+    let headers = [("content-type", "multipart/form-data; boundary=bench")];
+    let started = Instant::now();
+    let response = dnc_tests::http::send(router, "POST", "/app/main/rpc/scrub", &headers, body).await?;
+    let elapsed = started.elapsed();
+    let rows = response.text();
+    ensure!(
+        response.status == 200 && rows.lines().count() == queries.len(),
+        "status {}, or rows are missing",
+        response.status
+    );
+    for ((row, number), query) in rows.lines().zip(&numbers).zip(queries) {
+        ensure!(row.starts_with(&format!("{number},{},", if query.listed { 'D' } else { 'C' })), "a wrong row: {row}");
+    }
+    Ok(elapsed.as_secs_f64() * 1e3)
+}
+
+fn section(args: &ListenersArgs, servers: &Servers, samples: &[Samples], scrubs: &[f64]) -> String {
+    let mut text = format!(
+        "{} listed numbers; medians of {} rounds of {} ms or {} calls. {} {}, {}.\n\n\
+         | workload | `dnc` | peer | ratio (range) | target | server core busy: `dnc`, peer |\n| --- | --- | --- | --- | --- | --- |\n",
+        thousands(args.numbers as f64),
+        args.rounds,
+        args.milliseconds,
+        thousands(args.calls.into()),
+        report::circumstances(),
+        servers.valkey.server.version,
+        servers.kamailio.server.version,
+    );
+    let rate = |samples: &[Sample]| thousands(median(samples.iter().map(|sample| sample.per_second)));
+    let busy = |samples: &[Sample]| 100.0 * median(samples.iter().map(|sample| sample.busy));
+    let outcome = |is_met| if is_met { "met" } else { "**missed**" };
+    for ((title, load, target), Samples { dnc, peer }) in ROWS.iter().zip(samples) {
+        let ratios = || dnc.iter().zip(peer).map(|(dnc, peer)| dnc.per_second / peer.per_second);
+        let (ratio, low, high) =
+            (median(ratios()), ratios().fold(f64::INFINITY, f64::min), ratios().fold(0.0, f64::max));
+        text += &format!(
+            "| {title} | {}/s | {} {}/s | **{ratio:.2}** ({low:.2} to {high:.2}) | {target}: {} | {:.0}%, {:.0}% |\n",
+            rate(dnc),
+            if matches!(load, Load::Sip) { "Kamailio" } else { "Valkey" },
+            rate(peer),
+            outcome(ratio >= *target),
+            busy(dnc),
+            busy(peer),
+        );
+    }
+    let (ms, numbers) = (median(scrubs.iter().copied()), thousands(SCRUBBED as f64));
+    text + &format!("| scrub URL, {numbers} numbers | {ms:.0} ms | | | under 1 s: {} | |\n", outcome(ms < 1e3))
+}
