@@ -87,6 +87,8 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Events(asked) => commands::events::run(asked).await,
         Command::Webhook(asked) => commands::webhook::run(asked).await,
         Command::Review(asked) => commands::review::run(asked).await,
+        Command::Hours(asked) => commands::hours::run(asked).await,
+        Command::Policy(asked) => commands::policy::run(asked).await,
         Command::Rollout(asked) => commands::rollout::run(asked).await,
         Command::Calls(asked) => commands::calls::run(asked).await,
         Command::Report(asked) => commands::report::report(asked).await,

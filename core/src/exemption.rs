@@ -10,7 +10,9 @@ use prost::Message;
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{RequestId, TenantId};
+use crate::policy::Consent;
 use crate::registry::RegistryKind;
+use crate::scope_name;
 
 /// The reason recorded when another date from the same source replaces an exemption. It is stored and compared: never change it.
 pub const SUPERSEDED: &str = "a later one of the same source took its place";
@@ -24,6 +26,8 @@ pub enum Ground {
     Inquiry,
     /// The person agreed in writing.
     Consent,
+    /// The person agreed, but not in writing. It overrides no listing. Needs feature level 5.
+    ExpressConsent,
 }
 
 /// One exemption of one tenant for one number.
@@ -55,11 +59,13 @@ pub struct Months {
     pub inquiry: u8,
 }
 
-/// The one field of `ExemptionDetails` that checks depend on.
+/// The fields of `ExemptionDetails` that checks depend on.
 #[derive(Message)]
-struct SourceField {
+struct CheckDetails {
     #[prost(string, tag = "5")]
     source: String,
+    #[prost(string, tag = "9")]
+    brand: String,
 }
 
 // === impl Ground ===
@@ -68,7 +74,21 @@ impl Ground {
     /// Whether a date cannot be real: the zero of a database or spreadsheet, or consent from before the TCPA of 1991.
     pub fn is_placeholder(self, since: Date) -> bool {
         let is_unix_epoch = (date(1969, 12, 31)..=date(1970, 1, 1)).contains(&since);
-        since.year() <= 1904 || is_unix_epoch || (self == Ground::Consent && since.year() < 1991)
+        since.year() <= 1904 || is_unix_epoch || (self.is_consent() && since.year() < 1991)
+    }
+
+    /// The level of consent that it gives.
+    pub fn consent(self) -> Consent {
+        match self {
+            Ground::Purchase | Ground::Inquiry => Consent::None,
+            Ground::Consent => Consent::Written,
+            Ground::ExpressConsent => Consent::Express,
+        }
+    }
+
+    /// Whether it is consent instead of a business relationship.
+    pub fn is_consent(self) -> bool {
+        self.consent() != Consent::None
     }
 
     /// The word for it in requests and answers.
@@ -77,6 +97,7 @@ impl Ground {
             Ground::Purchase => "purchase",
             Ground::Inquiry => "inquiry",
             Ground::Consent => "consent",
+            Ground::ExpressConsent => "express_consent",
         }
     }
 }
@@ -85,7 +106,7 @@ impl std::str::FromStr for Ground {
     type Err = UnknownGround;
 
     fn from_str(text: &str) -> Result<Self, UnknownGround> {
-        [Ground::Purchase, Ground::Inquiry, Ground::Consent]
+        [Ground::Purchase, Ground::Inquiry, Ground::Consent, Ground::ExpressConsent]
             .into_iter()
             .find(|ground| ground.as_str() == text)
             .ok_or(UnknownGround)
@@ -94,7 +115,7 @@ impl std::str::FromStr for Ground {
 
 /// Text that names no ground.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
-#[error("the basis must be purchase, inquiry or consent")]
+#[error("the basis must be purchase, inquiry, consent (written) or express_consent")]
 pub struct UnknownGround;
 
 // === impl Months ===
@@ -110,12 +131,37 @@ impl Default for Months {
 impl Exemption {
     /// The name of its source; empty if it has none.
     pub fn source(&self) -> String {
-        SourceField::decode(self.details.as_slice()).unwrap_or_default().source
+        self.decoded().source
     }
 
-    /// Details that contain only a source. Checks get these instead of the stored ones.
+    /// The brand that it is limited to; empty if it has none.
+    pub fn brand(&self) -> String {
+        self.decoded().brand
+    }
+
+    /// Its details with only the source and the brand. Checks get these instead of the stored ones.
+    pub fn check_details(&self) -> Vec<u8> {
+        self.decoded().encode_to_vec()
+    }
+
+    /// Its details with only the brand, for the audit log. Empty without a brand, as in earlier releases.
+    pub fn brand_details(&self) -> Vec<u8> {
+        CheckDetails { source: String::new(), brand: self.brand() }.encode_to_vec()
+    }
+
+    /// Details that contain only a source.
     pub fn details_of_source(source: &str) -> Vec<u8> {
-        SourceField { source: source.into() }.encode_to_vec()
+        CheckDetails { source: source.into(), brand: String::new() }.encode_to_vec()
+    }
+
+    /// Whether it applies to a call. One that is limited to a brand applies only if the call names that brand.
+    pub fn is_for(&self, brand: Option<&str>) -> bool {
+        let own = self.brand();
+        own.is_empty() || scope_name::key(&own).is_some_and(|own| brand.and_then(scope_name::key) == Some(own))
+    }
+
+    fn decoded(&self) -> CheckDetails {
+        CheckDetails::decode(self.details.as_slice()).unwrap_or_default()
     }
 
     /// Whether it has ended by this clock.
@@ -130,6 +176,7 @@ impl Exemption {
         }
         match self.ground {
             Ground::Consent => !self.ground.is_placeholder(self.since),
+            Ground::ExpressConsent => false,
             Ground::Purchase | Ground::Inquiry => self.end(months).is_some_and(|end| today < end),
         }
     }
@@ -137,7 +184,7 @@ impl Exemption {
     /// The first day on which a business relationship no longer counts. Consent has none.
     pub fn end(&self, months: Months) -> Option<Date> {
         let months = match self.ground {
-            Ground::Consent => return None,
+            Ground::Consent | Ground::ExpressConsent => return None,
             Ground::Purchase => months.purchase,
             Ground::Inquiry => months.inquiry,
         };

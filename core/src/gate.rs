@@ -34,7 +34,7 @@ pub enum Passage {
 
 /// Whether a registry of this kind can be rolled out. Who sues, and who asked not to be called, is never called to try something.
 pub fn can_roll_out(kind: RegistryKind) -> bool {
-    !matches!(kind, RegistryKind::Litigation | RegistryKind::Internal)
+    !matches!(kind, RegistryKind::Litigation | RegistryKind::Internal | RegistryKind::LineType(_))
 }
 
 /// Decides by a judgement, and by the view that made it.

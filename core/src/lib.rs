@@ -34,6 +34,7 @@ pub mod number;
 pub mod past;
 pub mod place;
 pub mod placement;
+pub mod policy;
 pub mod privacy;
 pub mod query;
 pub mod read_rule;

@@ -32,7 +32,7 @@ pub struct PastPage {
     pub revision: u64,
 }
 
-/// The past of one number. Details are omitted, except for an exemption's source.
+/// The past of one number. Details are omitted, except for an exemption's source and brand.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NumberPast {
     /// The versions of the query that list it.

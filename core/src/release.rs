@@ -35,7 +35,8 @@ pub const LEVEL: u32 = 5;
 
 /// The level that brings tenant settings ([`crate::tenant::TenantOptions`]), per-tenant shares of the catalog's limits, the shard rules
 /// of [`ShardCommand::Level5`](crate::command::ShardCommand), kept additions to litigation lists, each country's own defaults, the
-/// request dates of opt-outs, the verdicts of reported calls, the detection of clock jumps, continuous backups, and the wait for a restore.
+/// request dates of opt-outs, the verdicts of reported calls, the detection of clock jumps, continuous backups, the wait for a restore,
+/// policy settings, line type registries, express consent, and the brands of exemptions.
 pub const TENANT_ISOLATION: u32 = 5;
 
 /// What a process runs. One that does not say so runs release 0.1.

@@ -94,6 +94,15 @@ impl Tenant {
         Tenant { id, name: name.into(), terms, edition: 1, audit, rollout, webhooks, options }
     }
 
+    /// Whether it owns a registry, or is subscribed to any part of it.
+    pub fn uses(&self, registry: RegistryId, owner: Option<TenantId>) -> bool {
+        match (owner, &self.terms.holds) {
+            (Some(owner), _) => owner == self.id,
+            (None, Holds::Everything) => true,
+            (None, Holds::These(held)) => held.contains_key(&registry),
+        }
+    }
+
     /// Whether this is a shared state or litigation registry that the tenant has neither fully subscribed to nor declined.
     pub fn is_undecided(&self, registry: &Registry) -> bool {
         registry.kind.needs_decision()

@@ -18,6 +18,7 @@ pub use self::missing::{Fault, Missing};
 use crate::exemption::{Exemption, Ground};
 use crate::ids::{RegistryId, RequestId, TenantId, VersionId};
 use crate::number::PhoneNumber;
+use crate::policy::{Consent, LineType, Mode};
 use crate::registry::{RegistryKind, Source};
 use crate::suppression::{Origin, Scope, Suppression};
 use crate::tenant::Tenant;
@@ -48,6 +49,10 @@ pub enum Cause {
     Unavailable,
     /// The cluster was restored from a backup, and nobody has confirmed that later opt-outs are there.
     Restored,
+    /// The lists allow the call, but the enforced calling hours do not.
+    OutsideHours,
+    /// The lists allow the call, but it lacks the consent that the tenant enforces.
+    NoConsent,
 }
 
 /// Why a number is LISTED. The order is the order in which reasons are given.
@@ -107,6 +112,10 @@ pub struct Judgement {
     pub notes: Vec<String>,
     /// For CLEAR: when the first list or exemption that it relies on expires, in milliseconds since 1970.
     pub valid_until_ms: Option<u64>,
+    /// The consent on record for the call's brand.
+    pub consent: Consent,
+    /// The number's line type.
+    pub line_type: LineType,
 }
 
 /// Who asks, and about which call.
@@ -167,7 +176,7 @@ pub fn judge(number: PhoneNumber, findings: &Findings, view: &View, asker: &Call
     for id in &findings.bulk {
         match view.registry(*id) {
             Some(registry) if registry.answers(tenant, number) => {
-                listings.push((reason_of(registry.kind), bulk_evidence(registry, number, true)));
+                listings.extend(reason_of(registry.kind).map(|reason| (reason, bulk_evidence(registry, number, true))));
             }
             Some(registry) if registry.is_undecided_by(tenant) => missing.push(Missing {
                 registry: Some(registry.name.clone()),
@@ -184,7 +193,12 @@ pub fn judge(number: PhoneNumber, findings: &Findings, view: &View, asker: &Call
             }
         }
     }
-    let (exemption, exempt_until_ms) = lift(&mut listings, findings, view, tenant, now, &mut notes);
+    let applies =
+        |it: &&Exemption| it.tenant == tenant.id && !it.has_expired(now.ms) && it.is_for(asker.brand.as_deref());
+    let exemptions: Vec<&Exemption> = findings.exemptions.iter().filter(applies).collect();
+    let (exemption, exempt_until_ms) = lift(&mut listings, &exemptions, view, tenant, now, &mut notes);
+    let (consent, consent_until_ms) = consent(&exemptions, tenant, now);
+    let (line_type, landline_days) = LineType::of(number, &findings.bulk, view, tenant, now.today);
     listings.sort_by_key(|(reason, _)| *reason);
     let mut reasons: Vec<Reason> = listings.iter().filter(|(_, e)| !e.lifted).map(|(reason, _)| *reason).collect();
     reasons.dedup();
@@ -198,10 +212,14 @@ pub fn judge(number: PhoneNumber, findings: &Findings, view: &View, asker: &Call
             missing,
             notes,
             valid_until_ms: None,
+            consent,
+            line_type,
         };
     }
     let mut search = Search::new(view, tenant, number, now.today);
-    for registry in view.registries.iter().filter(|registry| registry.answers(tenant, number)) {
+    for registry in
+        view.registries.iter().filter(|registry| !registry.kind.is_line_type() && registry.answers(tenant, number))
+    {
         // Evidence is every list that was asked, also one of which "everything" was said, and that speaks for less.
         if registry.told(number).is_some() && !evidence.iter().any(|e| e.registry == registry.name) {
             evidence.push(bulk_evidence(registry, number, false));
@@ -213,7 +231,11 @@ pub fn judge(number: PhoneNumber, findings: &Findings, view: &View, asker: &Call
     {
         search.note_undecided(registry);
     }
-    let valid_until_ms = earlier(search.days_left.map(|days| now.midnight_ms(days + 1)), exempt_until_ms);
+    let end_of = |days_left: Option<i64>| days_left.map(|days| now.midnight_ms(days + 1));
+    let mut valid_until_ms = earlier(end_of(search.days_left), exempt_until_ms);
+    if tenant.options.policies.consent == Mode::Enforce {
+        valid_until_ms = earlier(valid_until_ms, earlier(consent_until_ms, end_of(landline_days)));
+    }
     let (mut lacking, waivers) = search.finish();
     lacking.retain(|list| missing.iter().all(|known| known.registry != list.registry));
     missing.extend(lacking);
@@ -233,7 +255,23 @@ pub fn judge(number: PhoneNumber, findings: &Findings, view: &View, asker: &Call
         }
     }
     let valid_until_ms = valid_until_ms.filter(|_| verdict == Verdict::Clear);
-    Judgement { verdict, reasons, evidence, exemption, missing, notes, valid_until_ms }
+    Judgement { verdict, reasons, evidence, exemption, missing, notes, valid_until_ms, consent, line_type }
+}
+
+/// The strongest consent among a call's exemptions, and when it ends.
+fn consent(exemptions: &[&Exemption], tenant: &Tenant, now: Now) -> (Consent, Option<u64>) {
+    let is_valid = |it: &&&Exemption| {
+        it.ground.is_consent()
+            && it.since <= now.today
+            && !it.ground.is_placeholder(it.since)
+            && tenant.options.overdue_source(it, now.today).is_none()
+    };
+    let level = |it: &&Exemption| {
+        let source_end = tenant.options.source_end(it).map(|day| now.midnight_ms((day - now.today).get_days().into()));
+        (it.ground.consent(), earlier(it.expires_ms, source_end).unwrap_or(u64::MAX))
+    };
+    let (consent, end_ms) = exemptions.iter().filter(is_valid).map(level).max().unwrap_or((Consent::None, u64::MAX));
+    (consent, Some(end_ms).filter(|end| *end < u64::MAX))
 }
 
 /// The tenant's own entries that hold for this call.
@@ -271,14 +309,12 @@ fn rule_listings(number: PhoneNumber, view: &View, asker: &CallScope) -> Vec<(Re
 /// Marks the listings that an exemption of the tenant lifts; gives the first exemption that lifts any, and when a listing returns.
 fn lift(
     listings: &mut [(Reason, Evidence)],
-    findings: &Findings,
+    own: &[&Exemption],
     view: &View,
     tenant: &Tenant,
     now: Now,
     notes: &mut Vec<String>,
 ) -> (Option<(RequestId, Ground)>, Option<u64>) {
-    let own: Vec<&Exemption> =
-        findings.exemptions.iter().filter(|e| e.tenant == tenant.id && !e.has_expired(now.ms)).collect();
     let (mut used, mut until_ms) = (None, None);
     for (_, evidence) in listings.iter_mut().filter(|(_, evidence)| evidence.version.is_some()) {
         let Some(registry) = view.registries.iter().find(|r| r.name == evidence.registry) else {
@@ -319,15 +355,16 @@ impl Now {
     }
 }
 
-fn reason_of(kind: RegistryKind) -> Reason {
-    match kind {
+fn reason_of(kind: RegistryKind) -> Option<Reason> {
+    Some(match kind {
         RegistryKind::Federal => Reason::FederalDncRegistry,
         RegistryKind::State => Reason::StateDncRegistry,
         RegistryKind::Internal => Reason::InternalSuppression,
         RegistryKind::Litigation => Reason::LitigationList,
         RegistryKind::Wireless => Reason::WirelessList,
         RegistryKind::Partner => Reason::PartnerList,
-    }
+        RegistryKind::LineType(_) => return None,
+    })
 }
 
 fn bulk_evidence(registry: &ViewRegistry, number: PhoneNumber, listed: bool) -> Evidence {
@@ -365,7 +402,16 @@ impl Cause {
             Cause::Stale => "stale",
             Cause::Unavailable => "unavailable",
             Cause::Restored => "restored",
+            Cause::OutsideHours => "outside_hours",
+            Cause::NoConsent => "no_consent",
         }
+    }
+}
+
+impl Verdict {
+    /// The verdict of the lists alone, before any policy.
+    pub fn of_lists(self) -> Verdict {
+        if let Verdict::Unknown(Cause::OutsideHours | Cause::NoConsent) = self { Verdict::Clear } else { self }
     }
 }
 
@@ -401,6 +447,8 @@ impl Judgement {
             missing: Vec::new(),
             notes: Vec::new(),
             valid_until_ms: None,
+            consent: Consent::None,
+            line_type: LineType::Unknown,
         }
     }
 }

@@ -5,10 +5,13 @@ use crate::v1;
 // === impl BulkCheckResponse ===
 
 impl v1::BulkCheckResponse {
-    /// The same answer with the evidence and the missing lists of each result in it, as if `shared_evidence` had not been asked for.
+    /// The same answer with the evidence, missing lists, calling hours and consent of each result in it, instead of indexes.
     pub fn spelled_out(mut self) -> Self {
         let (evidence, missing) = (std::mem::take(&mut self.evidence), std::mem::take(&mut self.missing));
+        let (hours, consents) = (std::mem::take(&mut self.hours), std::mem::take(&mut self.consents));
         for result in &mut self.results {
+            result.hours = at(&hours, result.shared_hours.take().as_slice()).next().or(result.hours.take());
+            result.consent = at(&consents, result.shared_consent.take().as_slice()).next().or(result.consent.take());
             result.evidence.extend(at(&evidence, &std::mem::take(&mut result.shared_evidence)));
             result.missing.extend(at(&missing, &std::mem::take(&mut result.shared_missing)));
         }

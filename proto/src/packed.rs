@@ -32,10 +32,15 @@ impl v1::PackedCheckResponse {
             v1::PackedVerdict::Stale => (v1::Verdict::Unknown, v1::UnknownCause::Stale),
             v1::PackedVerdict::Unavailable => (v1::Verdict::Unknown, v1::UnknownCause::Unavailable),
             v1::PackedVerdict::Restored => (v1::Verdict::Unknown, v1::UnknownCause::Restored),
+            v1::PackedVerdict::OutsideHours => (v1::Verdict::Unknown, v1::UnknownCause::OutsideHours),
+            v1::PackedVerdict::NoConsent => (v1::Verdict::Unknown, v1::UnknownCause::NoConsent),
             v1::PackedVerdict::Unspecified | v1::PackedVerdict::Invalid => return None,
         };
+        let is_withheld = matches!(cause, v1::UnknownCause::OutsideHours | v1::UnknownCause::NoConsent);
         Some(v1::CheckResponse {
             verdict: verdict.into(),
+            list_verdict: if is_withheld { v1::Verdict::Clear } else { verdict }.into(),
+            hours: self.hours_index.get(at).and_then(|index| self.hours.get(*index as usize)).cloned(),
             unknown_cause: cause.into(),
             may_call: verdict == v1::Verdict::Clear,
             reasons: answer.reasons.clone(),

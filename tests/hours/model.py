@@ -99,10 +99,12 @@ def window(state: str, day: date, automated: bool) -> tuple[float, float]:
 
 
 @cache
-def is_clock_of(zone: str, state: str) -> bool:
-    def offsets(name: str) -> list[timedelta | None]:
-        return [datetime(year, month, 15, tzinfo=ZoneInfo(name)).utcoffset() for year in (2026, 2027, 2028) for month in range(1, 13)]
+def offsets(name: str) -> list[timedelta | None]:
+    return [datetime(year, month, 15, tzinfo=ZoneInfo(name)).utcoffset() for year in (2026, 2027, 2028) for month in range(1, 13)]
 
+
+@cache
+def is_clock_of(zone: str, state: str) -> bool:
     return zone in ZONE_NAMES and any(offsets(zone) == offsets(legal) for legal in STATE_ZONES[state])
 
 
@@ -142,7 +144,10 @@ def pairs(query: Query) -> list[tuple[str, str]]:
         state = STATE_BY_ABBREVIATION[query.state]
         address.setdefault(state, STATE_ZONES[state])
     possible = {(state, zone) for state, zones in address.items() for zone in zones} or number_pairs(query.phone)
-    return sorted({(state, query.time_zone or zone) for state, zone in possible})
+    # A time zone that an address does not have counts in addition to the address's own.
+    agreeing = {state for state, zone in possible if query.time_zone and offsets(zone) == offsets(query.time_zone)}
+    contradicted = {(state, zone) for state, zone in possible if address and state not in agreeing}
+    return sorted({(state, query.time_zone or zone) for state, zone in possible} | contradicted)
 
 
 def evaluate(query: Query) -> Result:

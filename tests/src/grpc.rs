@@ -273,6 +273,8 @@ pub fn verdict(response: &v1::CheckResponse) -> Result<Verdict> {
             v1::UnknownCause::Stale => Cause::Stale,
             v1::UnknownCause::Unavailable => Cause::Unavailable,
             v1::UnknownCause::Restored => Cause::Restored,
+            v1::UnknownCause::OutsideHours => Cause::OutsideHours,
+            v1::UnknownCause::NoConsent => Cause::NoConsent,
             v1::UnknownCause::Unspecified => bail!("UNKNOWN without a cause"),
         }),
         v1::Verdict::Unspecified => bail!("an answer without a verdict"),

@@ -133,7 +133,9 @@ fn seen(judgement: &Judgement) -> Seen {
     let verdict = match judgement.verdict {
         Verdict::Clear => SeenVerdict::Clear,
         Verdict::Listed => SeenVerdict::Listed,
-        Verdict::Unknown(Cause::NotCovered | Cause::Stale | Cause::Restored) => SeenVerdict::Uncovered,
+        Verdict::Unknown(
+            Cause::NotCovered | Cause::Stale | Cause::Restored | Cause::OutsideHours | Cause::NoConsent,
+        ) => SeenVerdict::Uncovered,
         Verdict::Unknown(Cause::Unavailable) => SeenVerdict::Unavailable,
     };
     let mut versions: Vec<u64> = judgement.evidence.iter().filter_map(|e| Some(e.version?.0)).collect();

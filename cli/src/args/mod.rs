@@ -43,6 +43,12 @@ pub enum Command {
     ///
     /// Exit codes: 0 on success, 1 if the results are complete but some numbers are UNKNOWN, 2 on failure (no results are written).
     Scrub(crate::commands::scrub::ScrubArgs),
+    /// Show whether the calling hours allow a call to a number, and until or from when. It does not check the lists.
+    ///
+    /// Exit codes: 0 if the call is allowed, 1 if it is not, 2 on failure.
+    Hours(crate::commands::hours::Hours),
+    /// Manage calling hours and consent: modes, defaults, rules and closures.
+    Policy(crate::commands::policy::PolicyArgs),
     /// Import list files into a registry as a new version.
     Import(crate::commands::import::Import),
     /// Manage registries, such as the National DNC Registry, state lists and litigator lists.

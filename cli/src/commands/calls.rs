@@ -73,6 +73,9 @@ struct Violations {
     /// List the calls that cannot be determined, instead of the violations.
     #[arg(long)]
     undetermined: bool,
+    /// List the calls that were or may have been outside the calling hours or without consent, whether or not that is enforced.
+    #[arg(long, conflicts_with = "undetermined")]
+    policy_warnings: bool,
     /// Number of results to show, 1 to 10000.
     #[arg(long, value_name = "N", default_value_t = 100, conflicts_with = "file", value_parser = clap::value_parser!(u32).range(1..=10_000))]
     limit: u32,
@@ -144,17 +147,26 @@ impl Import {
 
 impl Violations {
     async fn run(self) -> Result<()> {
-        let ((start_date, end_date), undetermined) = (self.period.dates()?, self.undetermined);
+        let ((start_date, end_date), undetermined, policy_warnings) =
+            (self.period.dates()?, self.undetermined, self.policy_warnings);
         let (client, omissions) = (client(&self.caller)?, Omissions::default());
         if let Some(file) = self.file {
-            let pieces = client.export_violations(ExportViolationsRequest { start_date, end_date, undetermined }).await;
+            let pieces = client
+                .export_violations(ExportViolationsRequest { start_date, end_date, undetermined, policy_warnings })
+                .await;
             let pieces = pieces.map_err(explain).context("failed to export the violations")?;
             return omissions
                 .receive(pieces, self.strict, || self.encryption.create(Some(file)), self.caller.output)
                 .await;
         }
-        let mut request =
-            ListViolationsRequest { start_date, end_date, undetermined, limit: self.limit, cursor: self.cursor };
+        let mut request = ListViolationsRequest {
+            start_date,
+            end_date,
+            undetermined,
+            policy_warnings,
+            limit: self.limit,
+            cursor: self.cursor,
+        };
         let mut found = Vec::new();
         loop {
             let page = client

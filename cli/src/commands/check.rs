@@ -6,13 +6,14 @@ use std::process::ExitCode;
 use anyhow::{Context, Result, ensure};
 use clap::ValueEnum;
 use dnc_client::Client;
+use dnc_core::policy::{Address, CallProfile};
 use dnc_proto::json::{CheckAnswer, cause_word, reason_word, verdict_word};
 use dnc_proto::v1::{
     BulkCheckRequest, BulkItem, CheckRequest, CheckResponse, Evidence, ItemError, MissingList, Verdict,
 };
 use tonic::Code;
 
-use super::explain;
+use super::{explain, policy};
 use crate::args::{Caller, Output};
 use crate::output;
 
@@ -42,6 +43,10 @@ pub struct Check {
     /// Campaign that the call belongs to. Opt-outs limited to another campaign do not apply.
     #[arg(long, value_name = "NAME", default_value = "")]
     campaign: String,
+    #[command(flatten)]
+    kind: policy::CallKind,
+    #[command(flatten)]
+    address: policy::PartyAddress,
     /// Exit with code 0 if every number has one of these verdicts. Use it to test a cluster.
     #[arg(long, value_enum, value_name = "VERDICT", value_delimiter = ',', default_value = "clear")]
     expect: Vec<Expected>,
@@ -67,6 +72,10 @@ struct Outcome {
 /// Checks the numbers, prints the answers, and says by the exit code whether all are as expected.
 pub async fn run(asked: Check) -> Result<ExitCode> {
     let client = super::client(&asked.caller)?;
+    // Otherwise the router's rejection would read as that of the number.
+    let options = asked.kind.options_with(&asked.address);
+    CallProfile::parse(&options.channel, &options.purpose, &options.technology)?;
+    Address::parse(&options.state, &options.zip, &options.time_zone)?;
     let mut outcome = Outcome::default();
     let (stdin, named): (Vec<&String>, Vec<&String>) = asked.numbers.iter().partition(|number| *number == "-");
     let named: Vec<String> = named.into_iter().cloned().collect();
@@ -106,6 +115,7 @@ pub async fn run(asked: Check) -> Result<ExitCode> {
 }
 
 async fn check(client: &Client, asked: &Check, numbers: &[String]) -> Result<Vec<CheckResponse>> {
+    let options = Some(asked.kind.options_with(&asked.address));
     if let [number] = numbers {
         let request = CheckRequest {
             phone_number: number.clone(),
@@ -114,6 +124,7 @@ async fn check(client: &Client, asked: &Check, numbers: &[String]) -> Result<Vec
             correlation_id: String::new(),
             brand: asked.brand.clone(),
             campaign: asked.campaign.clone(),
+            options,
         };
         return match client.check(request).await {
             Ok(answer) => Ok(vec![answer]),
@@ -131,6 +142,8 @@ async fn check(client: &Client, asked: &Check, numbers: &[String]) -> Result<Vec
         brand: asked.brand.clone(),
         campaign: asked.campaign.clone(),
         shared_evidence: true,
+        options,
+        call_later: false,
     };
     let answer =
         client.bulk_check(request).await.map_err(explain).context("failed to check the numbers")?.spelled_out();
@@ -208,6 +221,7 @@ impl Outcome {
                 let rows: Vec<Vec<String>> = answers.iter().map(row).collect();
                 output::table(&["NUMBER", "VERDICT", "WHY", "EVIDENCE"], &rows)?;
                 missing(answers).iter().for_each(output::note);
+                policy::warnings(answers).iter().for_each(output::warning);
                 let notes: std::collections::BTreeSet<_> = answers.iter().flat_map(|answer| &answer.notes).collect();
                 notes.into_iter().for_each(|note| output::note(format_args!("note: {note}")));
                 Ok(())

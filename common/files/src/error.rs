@@ -59,6 +59,9 @@ pub enum LineError {
     /// More or fewer columns than the format has.
     #[error("wrong number of columns")]
     Columns,
+    /// A row of the wireless block file that names no block.
+    #[error("not a wireless block: expected an area code, an exchange, one block digit and a category")]
+    NotBlock,
     /// The column of the number is empty.
     #[error("the phone number is missing")]
     Missing,

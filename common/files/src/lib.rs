@@ -58,6 +58,7 @@ mod tally;
 mod text;
 mod time;
 mod walk;
+mod wireless_blocks;
 mod workbook;
 mod xml;
 
@@ -127,6 +128,11 @@ fn read_part(
 ) -> Result<(), ListFileError> {
     let Part { name, outer, encoding, .. } = *part;
     let declared = options.declared(name).within(outer).ok_or_else(|| ListFileError::Conflict { file: name.into() })?;
+    if options.purpose == Purpose::WirelessBlocks {
+        tally.begin(name, declared, Format::Csv, ListKind::Full)?;
+        wireless_blocks::read(input, tally)?;
+        return tally.end();
+    }
     if let Some(mapping) = options.mapping()? {
         tally.begin(name, declared, Format::Mapped, mapping.kind())?;
         tally.encoding(encoding);

@@ -62,6 +62,8 @@ pub enum Purpose {
     OptOutRemoval,
     /// Exemptions. [`super::table`] sets it.
     Exemptions,
+    /// The wireless block file. Each row stands for 1,000 numbers.
+    WirelessBlocks,
     /// Leads to scrub. [`super::leads`] sets it.
     Leads,
 }

@@ -41,6 +41,9 @@ pub struct Outcomes {
     pub distinct: Vec<Outcome>,
     /// For each number, its index in `distinct`.
     pub index: Vec<usize>,
+    /// If they were requested: the distinct time zones and calling windows, and each number's index among them.
+    pub hours: Vec<[String; 2]>,
+    pub hours_index: Vec<Option<usize>>,
     /// The tenant that the router checked for; empty from a router of release 0.2.
     pub tenant: String,
 }
@@ -64,7 +67,8 @@ impl RetryingChecker {
     }
 
     pub async fn check(&self, numbers: Vec<u64>) -> Result<Outcomes, CheckError> {
-        let mut outcomes = Outcomes { index: vec![0; numbers.len()], ..Outcomes::default() };
+        let mut outcomes =
+            Outcomes { index: vec![0; numbers.len()], hours_index: vec![None; numbers.len()], ..Outcomes::default() };
         let (mut open, mut backoff) = (Vec::from_iter(0..numbers.len()), RETRY.backoff());
         while !open.is_empty() {
             outcomes.add(&open, self.request(open.iter().map(|at| numbers[*at]).collect()).await?)?;
@@ -128,6 +132,11 @@ impl Outcomes {
                 None => return Err(incomplete()),
             };
         }
+        for (position, index) in positions.iter().zip(&response.hours_index) {
+            let is_valid = self.distinct[self.index[*position]].verdict != Verdict::Invalid;
+            self.hours_index[*position] = is_valid.then_some(self.hours.len() + *index as usize);
+        }
+        self.hours.extend(response.hours.into_iter().map(|hours| [hours.time_zones.join(" "), hours.window]));
         self.tenant = response.tenant;
         Ok(())
     }

@@ -30,6 +30,8 @@ pub struct Finding<'a> {
     pub column: usize,
     pub number: Option<PhoneNumber>,
     pub outcome: &'a Outcome,
+    /// Its time zones and calling window, if they were requested.
+    pub hours: Option<&'a [String; 2]>,
 }
 
 /// Where a row goes.

@@ -91,12 +91,14 @@ impl<'a> Flow<'a> {
         let invalid = |why: LineError| Outcome::without_check(Verdict::Invalid, why.to_string());
         let invalid_cells = Vec::from_iter(batch.phones.iter().filter_map(|phone| phone.number.err().map(invalid)));
         let (mut invalid_cells, mut index) = (invalid_cells.iter(), outcomes.index.iter());
+        let mut hours_index = outcomes.hours_index.iter();
         let finding = |phone: &LeadPhone| {
             let outcome = match phone.number {
                 Ok(_) => index.next().map(|index| &outcomes.distinct[*index]),
                 Err(_) => invalid_cells.next(),
             };
-            Finding { column: phone.column, number: phone.number.ok(), outcome: outcome.expect("one for each") }
+            let hours = phone.number.ok().and_then(|_| outcomes.hours.get((*hours_index.next()?)?));
+            Finding { column: phone.column, number: phone.number.ok(), outcome: outcome.expect("one for each"), hours }
         };
         let findings: Vec<Finding<'_>> = batch.phones.iter().map(finding).collect();
         self.sorter.tally.add_batch(outcomes);

@@ -69,6 +69,10 @@ pub struct Scrub {
     pub brand: String,
     /// The campaign that the calls belong to; may be empty.
     pub campaign: String,
+    /// How the calls will be made, for the consent policy.
+    pub call: dnc_proto::v1::CallOptions,
+    /// Adds the time zones and the weekly calling window of each phone column.
+    pub with_hours: bool,
 }
 
 /// Why a scrub has no results.

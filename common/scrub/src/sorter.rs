@@ -15,6 +15,8 @@ use crate::{Error, Mode, Scrub};
 const BLOCKED_COLUMNS: [&str; 5] = ["dnc_verdict", "dnc_reason", "dnc_number", "dnc_column", "dnc_line"];
 /// The columns that are added to the annotated file, for the row and for each phone column.
 const VERDICT_COLUMNS: [&str; 2] = ["dnc_verdict", "dnc_reason"];
+/// The columns that are added to the clean or annotated file on request, for each phone column.
+const HOURS_COLUMNS: [&str; 2] = ["dnc_time_zone", "dnc_calling_window"];
 
 /// A row with the outcomes of its numbers.
 pub struct CheckedRow<'a> {
@@ -58,25 +60,46 @@ impl<'a> Sorter<'a> {
         self.formatter = Formatter::new(table, self.scrub.verbatim);
         (self.names, self.phone_columns) = (format::names(table), table.phone_columns.clone());
 
-        let added: Vec<Vec<u8>> =
-            if is_annotated { self.annotation_columns()? } else { BLOCKED_COLUMNS.map(Vec::from).into() };
-        if let Some(header) = table.header.as_ref().filter(|_| !is_annotated) {
-            self.formatter.copy(header, false, |_| Edit::Escape);
+        let hours = self.hours_columns()?;
+        let added: Vec<Vec<u8>> = if is_annotated {
+            [self.annotation_columns()?, hours.clone()].concat()
+        } else {
+            BLOCKED_COLUMNS.map(Vec::from).into()
+        };
+        // Added columns need names, even if the input has none.
+        let header = table.header.clone().unwrap_or_else(|| self.names.join(&table.delimiter.unwrap_or(b',')));
+        if !is_annotated && (table.header.is_some() || self.scrub.with_hours) {
+            self.formatter.copy(&header, self.scrub.with_hours, |_| Edit::Escape);
+            hours.iter().for_each(|name| self.formatter.add(name));
             self.outputs[0].row(&self.formatter.row)?;
         }
-        // The added columns need names, even if the input has none.
-        let header = table.header.clone().unwrap_or_else(|| self.names.join(&table.delimiter.unwrap_or(b',')));
         self.formatter.copy(&header, true, |_| Edit::Escape);
         added.iter().for_each(|name| self.formatter.add(name));
         Ok(self.outputs[usize::from(!is_annotated)].row(&self.formatter.row)?)
     }
 
-    fn annotation_columns(&self) -> Result<Vec<Vec<u8>>, Error> {
-        // A program would read the first column of this name, which has the old verdicts.
-        if let Some(old) = self.names.iter().find(|name| name.ends_with(VERDICT_COLUMNS[0].as_bytes())) {
-            let old = text_of(old);
-            return Err(Error::Unsuitable(format!("the column `{old}` is from an earlier scrub; delete it first")));
+    /// With several phone columns, each name starts with that of its column.
+    fn hours_columns(&self) -> Result<Vec<Vec<u8>>, Error> {
+        if !self.scrub.with_hours {
+            return Ok(Vec::new());
         }
+        self.reject_earlier(HOURS_COLUMNS[1])?;
+        let prefix = |column: &usize| match self.phone_columns.len() {
+            1 => Vec::new(),
+            _ => [&self.names[*column], b"_".as_slice()].concat(),
+        };
+        let columns = |prefix: Vec<u8>| HOURS_COLUMNS.map(|name| [&prefix, name.as_bytes()].concat());
+        Ok(self.phone_columns.iter().map(prefix).flat_map(columns).collect())
+    }
+
+    /// A program would read the first column of a name, which has the old values.
+    fn reject_earlier(&self, column: &str) -> Result<(), Error> {
+        let Some(old) = self.names.iter().find(|name| name.ends_with(column.as_bytes())) else { return Ok(()) };
+        Err(Error::Unsuitable(format!("the column `{}` is from an earlier scrub; delete it first", text_of(old))))
+    }
+
+    fn annotation_columns(&self) -> Result<Vec<Vec<u8>>, Error> {
+        self.reject_earlier(VERDICT_COLUMNS[0])?;
         let prefixes = self.phone_columns.iter().map(|column| [&self.names[*column], b"_".as_slice()].concat());
         let columns = |prefix: Vec<u8>| VERDICT_COLUMNS.map(|name| [&prefix, name.as_bytes()].concat());
         Ok([Vec::new()].into_iter().chain(prefixes).flat_map(columns).collect())
@@ -103,7 +126,7 @@ impl<'a> Sorter<'a> {
         if is_unsplit || (row.bad.is_some() && self.formatter.overflows(text)) {
             self.formatter.copy_malformed(text);
         } else {
-            self.formatter.copy(text, !is_clean_file, |column| match decision {
+            self.formatter.copy(text, !is_clean_file || self.scrub.with_hours, |column| match decision {
                 Decision::Blanked if is_blocked(findings, column) => Edit::Empty,
                 _ if findings.iter().any(|it| it.column == column && it.number.is_some()) => Edit::Keep,
                 _ => Edit::Escape,
@@ -121,6 +144,17 @@ impl<'a> Sorter<'a> {
                     .add(cause.and_then(|it| it.number).map_or(String::new(), |it| it.to_string()).as_bytes());
                 self.formatter.add(cause.map_or(b"", |it| &self.names[it.column]));
                 self.formatter.add(row.line.to_string().as_bytes());
+            }
+        }
+        if self.scrub.with_hours && (is_annotated || is_clean_file) {
+            for column in &self.phone_columns {
+                // A cell can have several numbers.
+                let is_kept = !is_clean_file || !is_blocked(findings, *column);
+                let hours = findings.iter().filter(|it| is_kept && it.column == *column).filter_map(|it| it.hours);
+                for part in 0..HOURS_COLUMNS.len() {
+                    self.formatter
+                        .add(Vec::from_iter(hours.clone().map(|it| it[part].as_str())).join(" / ").as_bytes());
+                }
             }
         }
         Ok(self.outputs[usize::from(!is_annotated && !is_clean_file)].row(&self.formatter.row)?)

@@ -68,6 +68,8 @@ fn settings(mode: Mode, verbatim: bool) -> Scrub {
         verbatim,
         checked_by: "test".into(),
         brand: String::new(),
+        call: Default::default(),
+        with_hours: false,
         campaign: String::new(),
     }
 }

@@ -13,7 +13,7 @@ use crate::ids::{RegistryId, RequestId, TenantId, VersionId};
 use crate::registry::{Extent, Registry, Settings};
 use crate::rule::Rule;
 use crate::shared_map::{Difference, SharedMap};
-use crate::tenant::{Tenant, TenantOptions, Tenants, Terms};
+use crate::tenant::{DEFAULT_TENANT_ID, Tenant, TenantOptions, Tenants, Terms};
 use crate::view::View;
 
 /// The most encoded bytes of all steps. Part of the state machine: every voter must use the same value.
@@ -208,7 +208,10 @@ impl Catalog {
         if self.history.needs_restart(now_ms) {
             return self.history.restart(Some(now_ms));
         }
-        let before = before.replaced_in(self);
+        // The default tenant stores the global policy rules, which affect every tenant.
+        let [was, is] =
+            [&before.tenants, &self.tenants].map(|all| all.get(&DEFAULT_TENANT_ID).map(|it| &it.options.global_rules));
+        let (tenant, before) = (tenant.filter(|_| was == is), before.replaced_in(self));
         if !before.is_empty() {
             let at_ms = now_ms.max(self.history.latest_ms());
             let step = Step { revision: self.revision, at_ms, tenant, bytes: 0, before };
@@ -234,7 +237,10 @@ impl Catalog {
     pub fn past_view(&self, tenant: TenantId, epoch: Epoch, current: &View) -> PastView {
         let mut past = Catalog {
             registries: self.registries.clone(),
-            tenants: self.tenants.get(&tenant).map(|tenant| Tenant::clone(tenant)).into_iter().collect(),
+            tenants: BTreeSet::from([tenant, DEFAULT_TENANT_ID])
+                .iter()
+                .filter_map(|id| Some(Tenant::clone(self.tenants.get(id)?)))
+                .collect(),
             rules: self.rules.clone(),
             ..Catalog::default()
         };
@@ -284,7 +290,7 @@ mod tests {
     use crate::registry::RegistryKind;
     use crate::release::LEVEL;
     use crate::rule::Pattern;
-    use crate::tenant::DEFAULT_TENANT_ID;
+    use crate::tenant::SettingsPatch;
 
     fn started() -> Catalog {
         let mut catalog = Catalog { level: LEVEL, ..founded() };
@@ -334,6 +340,23 @@ mod tests {
             assert_eq!(view_at(&catalog, at_ms), Some(view), "at {at_ms}");
         }
         assert_eq!(view_at(&catalog, 9), None);
+    }
+
+    #[test]
+    fn global_policy_rules_are_restored_in_the_view_of_every_tenant() {
+        let mut catalog = started();
+        apply_at(&mut catalog, 20, Change::CreateTenant { name: "other".into(), terms: Terms::default() });
+        let other = catalog.tenant_named("other").expect("created").id;
+        let version_at = |catalog: &Catalog, at_ms| {
+            let epoch = catalog.history.timeline(other).epoch(at_ms).expect("known");
+            crate::policy::Rulebook::of(&catalog.past_view(other, epoch, &View::default()).view, other).version()
+        };
+        let (before, mut options) = (version_at(&catalog, 50), TenantOptions::default());
+        let (place, start) = ("US-LA".parse().unwrap(), jiff::Timestamp::UNIX_EPOCH);
+        options.global_rules.closures.push(crate::policy::Closure { place, start, end: None, reason: "storm".into() });
+        let patch = SettingsPatch { options: Some(options), ..SettingsPatch::new(DEFAULT_TENANT_ID, None) };
+        apply_at(&mut catalog, 100, Change::PatchTenant(patch.into()));
+        assert_eq!([50, 150].map(|at_ms| version_at(&catalog, at_ms) == before), [true, false]);
     }
 
     #[test]

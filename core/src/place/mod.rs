@@ -36,7 +36,13 @@ pub struct UnknownPlace(String);
 
 impl Place {
     /// The country of calling code 1 that is meant where nothing is said.
-    const UNITED_STATES: Place = Place { country: *b"US", part: [0; 2] };
+    pub(crate) const UNITED_STATES: Place = Place { country: *b"US", part: [0; 2] };
+    pub(crate) const RHODE_ISLAND: Place = Place { country: *b"US", part: *b"RI" };
+
+    /// The states or countries that share an area code.
+    pub(crate) fn of_area(area: Area) -> &'static [Place] {
+        TABLE.of(area)
+    }
 
     /// What a registry of this kind speaks for. `None` if that is not known, or if its jurisdiction is no such thing: a
     /// state for a state's registry, a country for others. A federal one without a jurisdiction speaks for the country
@@ -89,7 +95,7 @@ impl Place {
         self.part == [0; 2]
     }
 
-    fn is_within(self, other: Place) -> bool {
+    pub(crate) fn is_within(self, other: Place) -> bool {
         self == other || self.country() == other
     }
 }

@@ -26,6 +26,7 @@ pub use self::sync::{Claim, ExpiryNotice, MAX_HISTORY, Outcome, SyncRecord, Sync
 pub use self::version::{Additions, Content, Coverage, Extent, LoadReport, Source, Version, VersionState};
 pub use self::waiver::{MAX_WAIVERS, Waiver, end_where_covered};
 use crate::ids::{RegistryId, TenantId, VersionId};
+use crate::policy::LineFile;
 
 /// Longest name of a registry, in characters.
 pub const MAX_NAME: usize = 64;
@@ -45,6 +46,8 @@ pub enum RegistryKind {
     Wireless,
     /// Lists that partners share.
     Partner,
+    /// One of the files that tell wireless numbers from landlines. It never lists a number. Needs feature level 5.
+    LineType(LineFile),
 }
 
 /// One registry, as the catalog has it.
@@ -98,7 +101,10 @@ pub enum RegistryState {
 
 /// Text that names no kind of registry.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
-#[error("the registry type must be federal, state, internal, litigation, wireless or partner")]
+#[error(
+    "the registry type must be federal, state, internal, litigation, wireless, partner, wireless_blocks, \
+     ported_to_wireless or ported_to_landline"
+)]
 pub struct UnknownKind;
 
 /// A name that no registry can have.
@@ -134,14 +140,22 @@ pub fn check_name(name: &str) -> Result<(), BadName> {
 
 impl RegistryKind {
     /// All kinds, in the order in which they are declared.
-    pub const ALL: [RegistryKind; 6] = [
+    pub const ALL: [RegistryKind; 9] = [
         RegistryKind::Federal,
         RegistryKind::State,
         RegistryKind::Internal,
         RegistryKind::Litigation,
         RegistryKind::Wireless,
         RegistryKind::Partner,
+        RegistryKind::LineType(LineFile::WirelessBlocks),
+        RegistryKind::LineType(LineFile::PortedToWireless),
+        RegistryKind::LineType(LineFile::PortedToLandline),
     ];
+
+    /// Whether it holds line types instead of numbers that must not be called.
+    pub fn is_line_type(self) -> bool {
+        matches!(self, RegistryKind::LineType(_))
+    }
 
     /// Whether it is the list of a country or a state, which must cover all of its place.
     pub fn is_official(self) -> bool {
@@ -177,6 +191,9 @@ impl RegistryKind {
             RegistryKind::Litigation => "litigation",
             RegistryKind::Wireless => "wireless",
             RegistryKind::Partner => "partner",
+            RegistryKind::LineType(LineFile::WirelessBlocks) => "wireless_blocks",
+            RegistryKind::LineType(LineFile::PortedToWireless) => "ported_to_wireless",
+            RegistryKind::LineType(LineFile::PortedToLandline) => "ported_to_landline",
         }
     }
 }

@@ -164,6 +164,7 @@ impl Settings {
         let (exemption_months, max_age_days) = match kind {
             RegistryKind::State => (StateList::of(&self).months, StateList::of(&self).max_age_days),
             RegistryKind::Federal => country_defaults(&self),
+            RegistryKind::LineType(file) => (self.exemption_months, file.max_age_days(self.max_age_days)),
             _ => return self,
         };
         Settings { max_age_days, exemption_months, ..self }

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::exemption::Exemption;
 use crate::ids::RegistryId;
+use crate::policy::{CustomRules, PolicySettings};
 use crate::scope_name::DeclaredNames;
 use crate::suppression::{Origin, Scope};
 
@@ -32,6 +33,12 @@ pub struct TenantOptions {
     /// The legal name of the company, for reports.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub company_name: String,
+    /// Its settings for calling hours and consent.
+    #[serde(skip_serializing_if = "PolicySettings::is_default")]
+    pub policies: PolicySettings,
+    /// Only for the default tenant: the policy rules and closures of all tenants.
+    #[serde(skip_serializing_if = "CustomRules::is_empty")]
+    pub global_rules: CustomRules,
 }
 
 /// An exemption source whose exemptions apply only while it is imported regularly.

@@ -370,3 +370,51 @@ fn a_rollout_lets_pass_only_what_is_clear_but_for_its_registries() {
         assert_eq!(gate(text, findings, view, today), Passage::Stopped, "{findings:?} on {today}");
     }
 }
+
+#[test]
+fn express_consent_overrides_no_listing_and_a_brands_consent_counts_only_for_that_brand() {
+    let listed = |exemption| Findings { bulk: vec![FEDERAL], exemptions: vec![exemption], ..nothing() };
+    let result = |findings: &Findings, brand: Option<&str>| {
+        let scope = CallScope { brand: brand.map(String::from), ..CallScope::tenant(DEFAULT_TENANT_ID) };
+        let judged = judge(number("2015550155"), findings, &view(), &scope, on(TODAY));
+        (judged.verdict, judged.consent)
+    };
+    let of_ground = |ground| result(&listed(Exemption { ground, since: TODAY, ..consent() }), None);
+    assert_eq!(of_ground(Ground::ExpressConsent), (Verdict::Listed, Consent::Express));
+    assert_eq!(of_ground(Ground::Purchase), (Verdict::Clear, Consent::None));
+    // Field 9 of the details.
+    let branded = listed(Exemption { details: b"\x4a\x04Acme".to_vec(), ..consent() });
+    assert_eq!(result(&branded, Some("ACME Inc.")), (Verdict::Clear, Consent::Written));
+    for other in [None, Some("Apex"), Some("null")] {
+        assert_eq!(result(&branded, other), (Verdict::Listed, Consent::None), "{other:?}");
+    }
+}
+
+#[test]
+fn a_number_is_a_landline_only_by_three_current_files_and_none_of_them_lists_it() {
+    use crate::policy::LineFile::{PortedToLandline, PortedToWireless, WirelessBlocks};
+    let [blocks, ported_in, ported_out] = [5, 6, 7].map(RegistryId);
+    let mut view = view();
+    for (id, file) in [(blocks, WirelessBlocks), (ported_in, PortedToWireless), (ported_out, PortedToLandline)] {
+        view.registries.push(registry(
+            id,
+            RegistryKind::LineType(file),
+            Some(Coverage::Everywhere(source(date(2026, 11, 9)))),
+        ));
+    }
+    let of = |view: &View, bulk: &[RegistryId], day| {
+        let judged = ask("2015550155", &Findings { bulk: bulk.into(), ..nothing() }, view, date(2026, 11, day));
+        assert_eq!((judged.verdict, judged.evidence.len()), (Verdict::Clear, 2));
+        judged.line_type
+    };
+    for (bulk, fresh, stale) in [
+        (vec![], LineType::Landline, LineType::Unknown),
+        (vec![blocks], LineType::Wireless, LineType::Wireless),
+        (vec![blocks, ported_out], LineType::Landline, LineType::Wireless),
+        (vec![ported_in, ported_out], LineType::Wireless, LineType::Wireless),
+    ] {
+        assert_eq!([24, 25].map(|day| of(&view, &bulk, day)), [fresh, stale], "{bulk:?}");
+    }
+    view.registries.retain(|registry| registry.id != blocks);
+    assert_eq!(of(&view, &[], 21), LineType::Unknown);
+}

@@ -6,6 +6,7 @@
 use super::areas::Areas;
 use crate::area::Area;
 use crate::place::Place;
+use crate::policy::LineFile;
 use crate::registry::{Coverage, Extent, Registry, RegistryKind, Settings, Waiver};
 
 /// What a registry speaks for, and what it owes.
@@ -73,6 +74,14 @@ impl Reach {
             // People keep their numbers when they move, so the list of a state has some of other states too: these are not asked now.
             let held = active.into_iter().flat_map(|content| content.by_area.keys().copied());
             reach.owes = reach.owes.iter().chain(held.filter(|area| !is_waived(settings, *area))).collect();
+        }
+        if let RegistryKind::LineType(file) = registry.kind {
+            reach.owes = Areas::default();
+            // Every area code in use has wireless numbers, so a file without any there is partial or was cut off.
+            let has_numbers =
+                |area: &Area| active.and_then(|content| content.by_area.get(area)).is_some_and(|count| *count > 0);
+            reach.covers =
+                reach.covers.iter().filter(|area| file == LineFile::PortedToLandline || has_numbers(area)).collect();
         }
         reach
     }

@@ -219,8 +219,8 @@ fn read_standing(
                     found.live.push(LiveHit { at, finding });
                 }
             }
-            Effect::Exemption { tenant, ground, since, expires_ms, ref source } => {
-                let details = Exemption::details_of_source(source);
+            Effect::Exemption { tenant, ground, since, expires_ms, ref details } => {
+                let details = details.to_vec();
                 let exemption = Exemption { id, tenant, ground, since, expires_ms, granted_ms: 0, details };
                 if !tail.ended.contains(&(at, tenant)) && !exemption.has_expired(now_ms) {
                     found.exemptions.push(ExemptHit { at, exemption });

@@ -114,7 +114,7 @@ pub fn granted(exemption: &Exemption, rules: Rules) -> Event {
     ];
     let count = if exemption.ground == Ground::Consent { required.len() } else { 2 };
     Event::Granted {
-        exemption: Exemption { id: RequestId(0), details: Vec::new(), ..*exemption },
+        exemption: Exemption { id: RequestId(0), details: exemption.brand_details(), ..*exemption },
         missing: missing(rules, required.into_iter().take(count)),
         granted_by: said.granted_by,
         proof_sha256: said.proof_sha256,

@@ -33,7 +33,7 @@ pub struct Builder {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Effect {
     Suppression { registry: RegistryId, tenant: TenantId, scope: Scope, origin: Origin },
-    Exemption { tenant: TenantId, ground: Ground, since: Date, expires_ms: Option<u64>, source: Box<str> },
+    Exemption { tenant: TenantId, ground: Ground, since: Date, expires_ms: Option<u64>, details: Box<[u8]> },
 }
 
 /// A change of what stands.
@@ -152,7 +152,7 @@ impl Effect {
     /// That of an exemption.
     pub fn of_exemption(exemption: &Exemption) -> Effect {
         let Exemption { tenant, ground, since, expires_ms, id: _, granted_ms: _, details: _ } = *exemption;
-        Effect::Exemption { tenant, ground, since, expires_ms, source: exemption.source().into() }
+        Effect::Exemption { tenant, ground, since, expires_ms, details: exemption.check_details().into() }
     }
 
     fn name(&self, number: PhoneNumber, id: RequestId) -> LiveKey {
@@ -243,7 +243,7 @@ mod tests {
                 ground: Ground::Consent,
                 since: Date::ZERO,
                 expires_ms: Some(random.below(40)),
-                source: "".into(),
+                details: [].into(),
             }
         };
         (number(random.below(NUMBERS)), RequestId([0, 1, 256, u128::MAX][random.below(4) as usize]), effect)

@@ -73,7 +73,7 @@ fn entries_of(loaded: &Loaded, tenant: TenantId, number: PhoneNumber) -> Result<
     })?;
     scan(state, &keys::exemptions(tenant, number), |_, value| {
         let (exemption, removal): Kept = codec::open(value)?;
-        let details = Exemption::details_of_source(&exemption.source());
+        let details = exemption.check_details();
         past.exemptions.push((Exemption { details, ..exemption }, removal.map(unexplained)));
         Ok(())
     })?;

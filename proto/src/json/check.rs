@@ -6,7 +6,9 @@ use utoipa::ToSchema;
 use utoipa::openapi::{ObjectBuilder, Type};
 
 use super::read_moment;
-use crate::v1::{CheckResponse, Evidence, LiftingExemption, MissingList, Reason, UnknownCause, Verdict};
+use crate::v1::{
+    CallingHours, CheckResponse, ConsentCheck, Evidence, LiftingExemption, MissingList, Reason, UnknownCause, Verdict,
+};
 /// The result for one number, in a single or bulk check.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Answer)]
@@ -39,6 +41,16 @@ pub struct CheckAnswer<'a> {
     /// What the verdict depends on that a client might not expect, such as a waiver.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     notes: &'a [String],
+    /// The verdict of the lists, opt-outs and rules alone. It is CLEAR when an enforced policy makes `verdict` UNKNOWN.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(pattern = "^(CLEAR|LISTED|UNKNOWN)$")]
+    list_verdict: Option<&'static str>,
+    /// The calling hours, unless that policy is off.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    hours: Option<&'a CallingHours>,
+    /// The consent, unless that policy is off or the number could not be looked up.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    consent: Option<&'a ConsentCheck>,
     /// The catalog revision used to evaluate the number.
     revision: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -85,6 +97,8 @@ fn unknown_word(cause: UnknownCause) -> &'static str {
         UnknownCause::Stale => "unknown_stale",
         UnknownCause::Unavailable => "unknown_unavailable",
         UnknownCause::Restored => "unknown_restored",
+        UnknownCause::OutsideHours => "unknown_outside_hours",
+        UnknownCause::NoConsent => "unknown_no_consent",
     }
 }
 
@@ -128,6 +142,9 @@ impl<'a> CheckAnswer<'a> {
             exemption: answer.exemption.as_ref(),
             missing: &answer.missing,
             notes: &answer.notes,
+            list_verdict: Some(answer.list_verdict()).filter(|it| *it != Verdict::Unspecified).map(verdict_word),
+            hours: answer.hours.as_ref(),
+            consent: answer.consent.as_ref(),
             revision: answer.revision,
             checked_at: read_moment(answer.checked_at),
             call_id: None,

@@ -95,7 +95,10 @@ pub struct RegistryBody {
     #[schema(nullable = false, min_length = 1, max_length = 64, pattern = "^[a-z0-9][a-z0-9._-]*$")]
     pub name: Option<String>,
     /// The registry type.
-    #[schema(nullable = false, pattern = "^(federal|state|internal|litigation|wireless|partner)$")]
+    #[schema(
+        nullable = false,
+        pattern = "^(federal|state|internal|litigation|wireless|partner|wireless_blocks|ported_to_wireless|ported_to_landline)$"
+    )]
     pub r#type: Option<String>,
     /// The tenant that owns the registry. If omitted, the registry is shared.
     #[schema(max_length = 64, pattern = "^([a-z0-9][a-z0-9._-]*)?$")]

@@ -5,6 +5,7 @@ pub mod backup;
 pub mod findings;
 pub mod keys;
 pub mod operate;
+pub mod policies;
 pub mod report;
 pub mod rollout;
 pub mod telemetry;

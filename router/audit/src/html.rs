@@ -27,8 +27,9 @@ pub const LIMITS: &str = "<li>Only calls that were reported to this system are e
     campaign, or for none: the one with its call ID, or else the nearest in time. A check up to 2 seconds after the call \
     also counts, to allow for clock differences. A check that was made while recording was off, or whose record \
     was erased or lost in a gap, cannot be matched.</li>\n\
-    <li>A violation here is a finding from these records, not a legal conclusion. Calling hours, consent for autodialed \
-    or prerecorded calls, and reassigned numbers are not checked.</li>\n";
+    <li>A violation here is a finding from these records, not a legal conclusion. A call outside the calling hours \
+    or without consent is shown as such unless that policy was off, and counts as a violation only if it was enforced. Frequency caps, \
+    state consent laws and reassigned numbers are not checked.</li>\n";
 
 /// Statuses that stand out, also in black and white.
 pub const NOT_MET: &str = "NOT MET";
@@ -101,6 +102,8 @@ pub fn reason(name: &str) -> &str {
         "stale" => "a required list was too old",
         "unavailable" => "a part of the system was unavailable",
         "restored" => "the system had been restored from a backup that was not confirmed yet",
+        "outside_hours" => "it was outside the calling hours",
+        "no_consent" => "the consent that the call needed was not on record",
         other => other,
     }
 }

@@ -57,6 +57,7 @@ pub use self::export::{Export, Format};
 pub use self::options::AuditOptions;
 pub use self::policy::shown as shown_policy;
 pub use self::record::{AuditIds, CheckRecord, Recorder};
+pub use self::report::findings::Selection;
 pub use self::report::page as report_page;
 pub use self::search::shown;
 pub use self::verify::{Offline, verify_offline};

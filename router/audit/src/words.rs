@@ -1,5 +1,7 @@
 //! What records say: verdicts, and changes of opt-outs, exemptions and the catalog, in the words of [`dnc_proof::facts`].
 
+pub mod policy;
+
 use dnc_clock::time;
 use dnc_core::audit::{Actor, Policy};
 use dnc_core::catalog::{Catalog, Change};
@@ -140,6 +142,7 @@ pub fn event(event: &Event, catalog: &Catalog) -> Outcome {
             .with(MISSING_FIELDS, maybe(missing.as_ref().map(missing_fields)))
             .with("ground", exemption.ground.as_str())
             .with("since", exemption.since)
+            .with("limited_to_brand", exemption.brand())
             .with("expires_at", maybe(exemption.expires_ms.map(time)))
             .with("granted_by", granted_by)
             .with("proof_sha256", proof_sha256),
@@ -321,7 +324,7 @@ fn patched(patch: &SettingsPatch, catalog: &Catalog) -> Outcome {
     let Some(options) = &patch.options else { return outcome };
     let sources = options.exemption_sources.iter();
     let sources = sources.map(|(name, source)| format!("{name}={}d from {}", source.max_age_days, source.imported_on));
-    outcome
+    policy::settings(outcome, options)
         .with("declines", list(options.declines.iter().map(name).collect()))
         .with("brands", list(options.brands.spellings().cloned().collect()))
         .with("campaigns", list(options.campaigns.spellings().cloned().collect()))
@@ -379,7 +382,7 @@ fn maybe(value: Option<impl ToString>) -> String {
     value.map(|value| value.to_string()).unwrap_or_default()
 }
 
-fn joined(values: impl IntoIterator<Item = impl ToString>) -> String {
+pub fn joined(values: impl IntoIterator<Item = impl ToString>) -> String {
     values.into_iter().map(|value| value.to_string()).collect::<Vec<_>>().join(", ")
 }
 

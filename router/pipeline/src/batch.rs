@@ -11,6 +11,7 @@ use std::time::Duration;
 use dnc_core::number::PhoneNumber;
 use dnc_core::verdict::Judgement;
 use dnc_read::answer::Answer;
+use dnc_read::policy::PolicyResults;
 use dnc_retry::RetryPolicy;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
@@ -57,6 +58,7 @@ pub(crate) async fn check(context: &RequestContext, number: PhoneNumber) -> Answ
         judged: Arc::new(Judgement::unavailable().into()),
         revision: stages.cluster.known().view.revision,
         checked_at: dnc_clock::timestamp(),
+        policy: PolicyResults::default(),
     })
 }
 
@@ -85,7 +87,18 @@ async fn run(mut batch: Vec<PendingCheck>) {
         let retry_at = Some(Instant::now() + patience.next_delay()).filter(|at| batch.len() > 1 && *at < deadline);
         let numbers: Vec<PhoneNumber> = batch.iter().map(|check| check.number).collect();
         let ids: Vec<_> = batch.iter().map(|check| check.context.audit_ids()).collect();
-        let lookup = Lookup { kind: CheckKind::Single, numbers: &numbers, invalid: &[], ids: &ids, deadline, retry_at };
+        let addresses: Vec<_> = batch.iter().map(|check| check.context.options.address).collect();
+        let (kind, call_later) = (CheckKind::Single, first.context.call_later);
+        let lookup = Lookup {
+            kind,
+            numbers: &numbers,
+            invalid: &[],
+            ids: &ids,
+            addresses: &addresses,
+            call_later,
+            deadline,
+            retry_at,
+        };
         let evaluation = evaluate(&first.context, lookup).await;
         let mut unanswered = Vec::new();
         for (at, check) in batch.into_iter().enumerate() {
@@ -114,6 +127,9 @@ impl PendingCheck {
     fn can_join(&self, first: &PendingCheck) -> bool {
         self.context.ticket.0.api == first.context.ticket.0.api
             && self.context.scope == first.context.scope
+            && self.context.options.profile == first.context.options.profile
+            && (self.context.call_later, self.context.with_hours)
+                == (first.context.call_later, first.context.with_hours)
             && self.budget().abs_diff(first.budget()) <= first.budget() / 16
     }
 }

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use dnc_audit::AuditIds;
 use dnc_core::failure::{Invalid, MAX_ID_BYTES};
 use dnc_core::number::{NumberError, PhoneNumber};
+use dnc_core::policy::{Address, CallOptions};
 use dnc_core::verdict::CallScope;
+use dnc_proto::v1;
 use dnc_read::answer::Answer;
 use dnc_read::route::Judgements;
 use jiff::Timestamp;
@@ -30,6 +32,12 @@ pub struct CallDetails {
     pub brand: String,
     /// The campaign. Without one, opt-outs for any campaign apply.
     pub campaign: String,
+    /// The channel, purpose and technology of the call, and the called party's address.
+    pub options: Option<v1::CallOptions>,
+    /// The calls will be made later, as after a scrub, so calling hours block no number.
+    pub call_later: bool,
+    /// Evaluates calling hours even if that policy is off, and adds the weekly window.
+    pub with_hours: bool,
 }
 
 /// Who checks, for which tenant, brand and campaign, and under which ids.
@@ -37,6 +45,9 @@ pub struct CallDetails {
 pub struct RequestContext {
     pub(crate) ticket: Ticket,
     pub(crate) scope: CallScope,
+    pub(crate) options: CallOptions,
+    pub(crate) call_later: bool,
+    pub(crate) with_hours: bool,
     call_id: String,
     checked_by: String,
 }
@@ -68,9 +79,10 @@ pub struct PackedResult {
 // === impl Ticket ===
 
 impl Ticket {
-    /// The context for checks of this request. Fails if the tenant is unknown or a field is too long.
+    /// The context for checks of this request. Fails if the tenant is unknown or a field is invalid.
     pub fn context(&self, call: CallDetails) -> Result<RequestContext, Rejection> {
-        let (tenant, CallDetails { call_id, checked_by, brand, campaign }) = (self.tenant()?, call);
+        let (tenant, CallDetails { call_id, checked_by, brand, campaign, options, call_later, with_hours }) =
+            (self.tenant()?, call);
         for (field, text) in
             [("brand", &brand), ("campaign", &campaign), ("call_id", &call_id), ("checked_by", &checked_by)]
         {
@@ -78,7 +90,8 @@ impl Ticket {
         }
         let given = |text: String| (!text.is_empty()).then_some(text);
         let scope = CallScope { tenant, brand: given(brand), campaign: given(campaign) };
-        Ok(RequestContext { ticket: self.clone(), scope, call_id, checked_by })
+        let options = options.as_ref().map(dnc_read::policy::options).transpose()?.unwrap_or_default();
+        Ok(RequestContext { ticket: self.clone(), scope, options, call_later, with_hours, call_id, checked_by })
     }
 }
 
@@ -88,6 +101,11 @@ impl RequestContext {
     /// The client's id of the call; may be empty.
     pub fn call_id(&self) -> &str {
         &self.call_id
+    }
+
+    /// Whether the client requested each number's calling hours.
+    pub fn with_hours(&self) -> bool {
+        self.with_hours
     }
 
     /// The name of the request's tenant.
@@ -113,22 +131,22 @@ impl RequestContext {
         texts: impl ExactSizeIterator<Item = &'a str>,
     ) -> Result<BulkResult, Rejection> {
         self.charge_bulk(field, texts.len(), RESULT_BYTES)?;
-        self.check_many(CheckKind::Bulk, texts.map(PhoneNumber::parse).collect(), &[]).await
+        self.check_many(CheckKind::Bulk, texts.map(PhoneNumber::parse).collect(), &[], &[]).await
     }
 
     /// The same for numbers that are given as integers, without an allocation per number.
     pub async fn check_packed(&self, field: &'static str, digits: &[u64]) -> Result<PackedResult, Rejection> {
         self.charge_bulk(field, digits.len(), PACKED_RESULT_BYTES)?;
-        self.check_digits(digits).await
+        self.check_digits(digits, self.call_later).await
     }
 
-    /// Checks the next batch of a lead file. A scrub over its rate limit is slowed down instead of rejected.
+    /// Checks the next batch of a lead file, without calling hours. A scrub over its rate limit is slowed down instead of rejected.
     pub async fn check_scrubbed(&self, digits: &[u64]) -> Result<PackedResult, Rejection> {
         self.throttle(digits.len()).await;
-        self.check_digits(digits).await
+        self.check_digits(digits, true).await
     }
 
-    async fn check_digits(&self, digits: &[u64]) -> Result<PackedResult, Rejection> {
+    async fn check_digits(&self, digits: &[u64], call_later: bool) -> Result<PackedResult, Rejection> {
         let (mut numbers, mut errors) = (Vec::with_capacity(digits.len()), Vec::new());
         for (at, digits) in digits.iter().enumerate() {
             match PhoneNumber::asked(*digits) {
@@ -137,7 +155,7 @@ impl RequestContext {
             }
         }
         let invalid: Vec<NumberError> = errors.iter().map(|(_, error)| *error).collect();
-        let lookup = Lookup { invalid: &invalid, ..self.lookup(CheckKind::Packed, &numbers) };
+        let lookup = Lookup { invalid: &invalid, call_later, ..self.lookup(CheckKind::Packed, &numbers) };
         let Evaluation { revision, checked_at, judgements } =
             self.evaluate_in_turn(lookup, PACKED_RESULT_BYTES).await?;
         self.confirmed(PackedResult { revision, checked_at, judgements, errors })
@@ -145,14 +163,15 @@ impl RequestContext {
 
     /// Checks the next numbers of a stream. A stream over its rate limit is slowed down instead of rejected.
     ///
-    /// `ids` has one entry for each valid number, or none if this context's ids apply to all.
+    /// `ids` and `addresses` have one entry for each valid number, or none if this context's apply to all.
     pub async fn check_streamed(
         &self,
         numbers: Vec<Result<PhoneNumber, NumberError>>,
         ids: &[AuditIds<'_>],
+        addresses: &[Address],
     ) -> Result<BulkResult, Rejection> {
         self.throttle(numbers.len()).await;
-        self.check_many(CheckKind::Stream, numbers, ids).await
+        self.check_many(CheckKind::Stream, numbers, ids, addresses).await
     }
 
     /// Charges numbers to the rate limit, and waits until it allows them.
@@ -170,7 +189,16 @@ impl RequestContext {
     /// A lookup for one request, which starts now.
     pub(crate) fn lookup<'a>(&self, kind: CheckKind, numbers: &'a [PhoneNumber]) -> Lookup<'a> {
         let deadline = Instant::now() + self.ticket.0.budget;
-        Lookup { kind, numbers, invalid: &[], ids: &[], deadline, retry_at: None }
+        Lookup {
+            kind,
+            numbers,
+            invalid: &[],
+            ids: &[],
+            addresses: &[],
+            call_later: self.call_later,
+            deadline,
+            retry_at: None,
+        }
     }
 
     /// Withholds a result if the key is no longer valid. After a lookup, the router knows every acknowledged revocation.
@@ -184,10 +212,11 @@ impl RequestContext {
         kind: CheckKind,
         numbers: Vec<Result<PhoneNumber, NumberError>>,
         ids: &[AuditIds<'_>],
+        addresses: &[Address],
     ) -> Result<BulkResult, Rejection> {
         let valid: Vec<PhoneNumber> = numbers.iter().flatten().copied().collect();
         let invalid: Vec<NumberError> = numbers.iter().filter_map(|number| number.err()).collect();
-        let lookup = Lookup { invalid: &invalid, ids, ..self.lookup(kind, &valid) };
+        let lookup = Lookup { invalid: &invalid, ids, addresses, ..self.lookup(kind, &valid) };
         let evaluation = self.evaluate_in_turn(lookup, RESULT_BYTES).await?;
         let mut positions = 0..;
         let mut answer = |number| evaluation.answer(positions.next().unwrap_or_default(), number);

@@ -7,6 +7,7 @@ use dnc_core::audit::Recording;
 use dnc_core::counts::Counts;
 use dnc_core::log_key::LogKey;
 use dnc_core::number::{NumberError, PhoneNumber};
+use dnc_core::policy::Address;
 use dnc_core::privacy::{log_key, masked};
 use dnc_core::verdict::{Cause, Judgement, Verdict};
 use dnc_meta_client::{CatalogSnapshot, heavy_steps};
@@ -17,12 +18,25 @@ use tokio::time::Instant;
 use tracing::{Instrument, Level, Span, debug};
 
 use crate::telemetry::Tally;
-use crate::{CheckKind, PolicyInput, RequestContext, policy, recording};
+use crate::{RequestContext, policy, recording};
 
 /// The log target of checks. Operators have it in `DNC_LOG`, so it does not follow this module's path.
 const TARGET: &str = "dnc_router::api::checks";
 /// From this many numbers, a lookup with regular expressions runs off the threads that serve other tenants.
 const HEAVY_NUMBERS: usize = 8;
+
+/// How numbers are checked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum CheckKind {
+    /// One number per request, including the gate.
+    Single,
+    /// Many numbers in one request.
+    Bulk,
+    /// The same in the packed encoding.
+    Packed,
+    /// A stream.
+    Stream,
+}
 
 /// Numbers that are looked up together, for one tenant, brand and campaign.
 #[derive(Clone, Copy)]
@@ -33,6 +47,10 @@ pub(crate) struct Lookup<'a> {
     pub invalid: &'a [NumberError],
     /// One for each number, or none if the context's ids apply to all.
     pub ids: &'a [AuditIds<'a>],
+    /// One for each number, or none if the context's address applies to all.
+    pub addresses: &'a [Address],
+    /// The calls will be made later, so calling hours do not apply.
+    pub call_later: bool,
     pub deadline: Instant,
     /// If set, the lookup ends at this time. Numbers that are still unavailable will be retried, and are not recorded or counted yet.
     pub retry_at: Option<Instant>,
@@ -57,8 +75,10 @@ pub(crate) async fn evaluate(context: &RequestContext, lookup: Lookup<'_>) -> Ev
     let key = log_key(&known.catalog);
     let span = span(context, lookup.kind, key);
     let mut checked = look_up(context, &lookup, &known).instrument(span.clone()).await;
-    apply_policies(context, &lookup, &mut checked);
-    let evaluation = record(context, &lookup, &known, checked, started).await;
+    // One time for both, so that `checked_at` is within the window that the result reports.
+    let checked_at = dnc_clock::timestamp();
+    policy::apply(context, &lookup, &mut checked, checked_at, known.catalog.audit.log.is_some());
+    let evaluation = record(context, &lookup, &known, checked, (started, checked_at)).await;
     publish(context, &lookup, &known, &evaluation);
     count(context, &lookup, &evaluation.judgements, started);
     if let Some(key) = key.filter(|_| tracing::enabled!(target: TARGET, Level::DEBUG)) {
@@ -99,25 +119,15 @@ async fn look_up(context: &RequestContext, lookup: &Lookup<'_>, known: &CatalogS
     checked
 }
 
-fn apply_policies(context: &RequestContext, lookup: &Lookup<'_>, checked: &mut CheckResults) {
-    let policies = &context.stages().policies;
-    if !policies.is_empty() {
-        let input =
-            PolicyInput { view: &checked.view, scope: &context.scope, kind: lookup.kind, now: dnc_clock::now() };
-        checked.judgements.withhold(|at| policy::objection(policies, lookup.numbers[at], &input));
-    }
-}
-
 /// Writes the audit record. A strict tenant gets UNKNOWN unless the record is replicated by the deadline.
 async fn record(
     context: &RequestContext,
     lookup: &Lookup<'_>,
     known: &CatalogSnapshot,
     checked: CheckResults,
-    started: Instant,
+    (started, checked_at): (Instant, Timestamp),
 ) -> Evaluation {
     let CheckResults { view, mut judgements } = checked;
-    let checked_at = dnc_clock::timestamp();
     // By the view that gave the verdict: once a switch to strict is acknowledged, no router misses it.
     let how = view.tenant(context.scope.tenant).map_or(Recording::Off, |tenant| tenant.audit.recording);
     let recorder = Some(context.stages().outputs.audit.recorder()).filter(|_| known.catalog.audit.log.is_some());
@@ -129,6 +139,7 @@ async fn record(
             api: context.ticket.0.api.as_str(),
             numbers: lookup.numbers,
             judgements: &judgements,
+            call_later: lookup.call_later,
             asks_again: lookup.retry_at.is_some(),
             revision: view.revision,
             at_ms: checked_at.as_millisecond().unsigned_abs(),
@@ -187,6 +198,20 @@ fn log(lookup: &Lookup<'_>, evaluation: &Evaluation, key: LogKey) {
     }
 }
 
+// === impl CheckKind ===
+
+impl CheckKind {
+    /// The name in spans.
+    fn as_str(self) -> &'static str {
+        match self {
+            Self::Single => "one",
+            Self::Bulk => "bulk",
+            Self::Packed => "packed",
+            Self::Stream => "stream",
+        }
+    }
+}
+
 // === impl Lookup ===
 
 impl Lookup<'_> {
@@ -203,6 +228,12 @@ impl Evaluation {
     #[inline]
     pub fn answer(&self, at: usize, number: PhoneNumber) -> Answer {
         let judged = Arc::clone(self.judgements.get(at).expect("each number has a judgement"));
-        Answer { number, judged, revision: self.revision, checked_at: self.checked_at }
+        Answer {
+            number,
+            judged,
+            revision: self.revision,
+            checked_at: self.checked_at,
+            policy: self.judgements.policy(at),
+        }
     }
 }

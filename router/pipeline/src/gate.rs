@@ -11,7 +11,7 @@ use dnc_core::number::PhoneNumber;
 use dnc_core::verdict::Verdict;
 use dnc_read::answer::Answer;
 
-use crate::{CheckKind, PolicyInput, Rejection, RequestContext, batch, policy, telemetry};
+use crate::{Rejection, RequestContext, batch, telemetry};
 
 /// The gate's decision about one call.
 #[derive(Clone, Debug)]
@@ -38,12 +38,9 @@ fn passage(context: &RequestContext, answer: &Answer) -> Passage {
     }
     // A view that is no longer cached has no rollout.
     let view = context.stages().cluster.cache().view(answer.revision).unwrap_or_default();
-    let input = PolicyInput { view: &view, scope: &context.scope, kind: CheckKind::Single, now: dnc_clock::now() };
-    match gate::passage(answer.number, answer.judged.judgement(), &view, &context.scope, input.now) {
-        // The policy stage skipped this number because it is LISTED. A rollout waives the listing, never a policy.
-        Passage::LetPass(_) if policy::objection(&context.stages().policies, answer.number, &input).is_some() => {
-            Passage::Stopped
-        }
+    match gate::passage(answer.number, answer.judged.judgement(), &view, &context.scope, dnc_clock::now()) {
+        // A rollout waives the listing, never a policy.
+        Passage::LetPass(_) if answer.policy.blocks() => Passage::Stopped,
         passage => passage,
     }
 }

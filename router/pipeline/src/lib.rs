@@ -43,8 +43,9 @@ pub use self::authentication::{
 };
 use self::batch::Batcher;
 pub use self::context::{BulkResult, CallDetails, PackedResult, RequestContext};
+use self::evaluate::CheckKind;
 pub use self::gate::GateDecision;
-pub use self::policy::{CheckKind, Policy, PolicyInput};
+use self::policy::PolicyCache;
 pub use self::request::{Api, Rejection, RequestHead, TenantError, TooLarge, request_id};
 pub use self::ticket::{Ticket, budget, memory_cost};
 
@@ -102,21 +103,15 @@ struct Stages {
     admission: Admission,
     connections: Arc<Connections>,
     batcher: Batcher,
-    policies: Vec<Box<dyn Policy>>,
+    policies: PolicyCache,
     outputs: Outputs,
 }
 
 // === impl Pipeline ===
 
 impl Pipeline {
-    /// A pipeline over a cluster. Policies run in the given order.
-    pub fn new(
-        cluster: SharedCluster,
-        limits: Limits,
-        auth: AuthSettings,
-        policies: Vec<Box<dyn Policy>>,
-        outputs: Outputs,
-    ) -> Self {
+    /// A pipeline over a cluster.
+    pub fn new(cluster: SharedCluster, limits: Limits, auth: AuthSettings, outputs: Outputs) -> Self {
         Self(Arc::new(Stages {
             connections: Connections::new(limits.max_connections, auth.mode == Mode::Required),
             authentication: Authentication::new(auth, cluster.clone()),
@@ -124,7 +119,7 @@ impl Pipeline {
             batcher: Batcher::default(),
             cluster,
             limits,
-            policies,
+            policies: PolicyCache::default(),
             outputs,
         }))
     }

@@ -1,59 +1,211 @@
-//! The policy stage: rules that depend on more than the lists, such as the time of day.
+//! The policy stage: calling hours and consent.
 //!
-//! It runs after the verdict and outside the judgement cache, which keeps results for a whole UTC day. A [`Policy`] sees only numbers
-//! that could otherwise be called, and can only name a cause for UNKNOWN, so no policy can make a number CLEAR or hide a listing.
+//! It runs after the verdict and outside the judgement cache, which keeps results for a whole UTC day. Its own results are kept for
+//! one minute of the cluster's clock: every window and closure starts and ends on a whole minute, so none outlives a window.
 
-use dnc_core::number::PhoneNumber;
-use dnc_core::verdict::{CallScope, Cause, Now};
+use std::collections::HashMap;
+use std::sync::{Arc, OnceLock};
+
+use dnc_core::ids::TenantId;
+use dnc_core::policy::{Address, CallProfile, Consent, LineType, LocationId, Mode, Rulebook};
+use dnc_core::verdict::{Cause, Judgement, Verdict};
 use dnc_core::view::View;
+use dnc_read::policy::{self, PolicyColumns, SharedConsent, SharedHours, SharedResult};
+use dnc_read::route::CheckResults;
+use foldhash::fast::RandomState;
+use jiff::Timestamp;
+use parking_lot::Mutex;
 
-/// How numbers are checked.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CheckKind {
-    /// One number per request, including the gate.
-    Single,
-    /// Many numbers in one request.
-    Bulk,
-    /// The same in the packed encoding.
-    Packed,
-    /// A stream.
-    Stream,
+use crate::evaluate::Lookup;
+use crate::{CheckKind, RequestContext};
+
+/// The most tables in the cache. A tenant has one for each kind of call that it makes. Beyond this, results are computed each time.
+const MAX_TABLES: usize = 2_048;
+/// The most addresses in a table. All ZIP codes of a state and time zone count as one.
+const MAX_ADDRESSES: usize = 256;
+const NO_INDEX: u32 = u32::MAX;
+
+/// The policy results of the current minute and catalog view.
+#[derive(Default)]
+pub(crate) struct PolicyCache(Mutex<Generation>);
+
+#[derive(Default)]
+struct Generation {
+    view: Arc<View>,
+    minute: i64,
+    tables: HashMap<Key, Arc<Table>, RandomState>,
 }
 
-/// What a policy can depend on, besides the number.
-#[derive(Clone, Copy)]
-pub struct PolicyInput<'a> {
-    /// The catalog view that gave the verdict, with the tenant's settings.
-    pub view: &'a View,
-    /// The tenant, brand and campaign.
-    pub scope: &'a CallScope,
-    /// How the number is checked.
-    pub kind: CheckKind,
-    /// The time by the cluster's clock.
-    pub now: Now,
+/// What results depend on, besides the number and the address.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+struct Key {
+    tenant: TenantId,
+    profile: CallProfile,
+    hours: Mode,
+    consent: Mode,
+    with_window: bool,
 }
 
-/// A rule that can withhold a CLEAR.
-pub trait Policy: Send + Sync {
-    /// Why the number must not be called now, or `None` if this policy allows the call. Must not block.
-    fn objection(&self, number: PhoneNumber, input: &PolicyInput<'_>) -> Option<Cause>;
+/// The results for one key, each computed on first use.
+struct Table {
+    key: Key,
+    view: Arc<View>,
+    at: Timestamp,
+    /// By [`LocationId::index`].
+    hours: Box<[OnceLock<SharedHours>]>,
+    by_address: Mutex<HashMap<(Address, Option<LocationId>), SharedHours, RandomState>>,
+    /// By line type and recorded consent.
+    consents: [[OnceLock<SharedConsent>; Consent::ALL.len()]; LineType::ALL.len()],
 }
 
-/// The first objection of any policy.
-pub(crate) fn objection(policies: &[Box<dyn Policy>], number: PhoneNumber, input: &PolicyInput<'_>) -> Option<Cause> {
-    policies.iter().find_map(|policy| policy.objection(number, input))
+/// Evaluates the tenant's policies at `now`. They can only turn CLEAR into UNKNOWN.
+pub(crate) fn apply(
+    context: &RequestContext,
+    lookup: &Lookup<'_>,
+    checked: &mut CheckResults,
+    now: Timestamp,
+    is_recorded: bool,
+) {
+    let Some(tenant) = checked.view.tenant(context.scope.tenant) else { return };
+    let settings = &tenant.options.policies;
+    // A packed response has no field for a report.
+    let is_unseen = lookup.kind == CheckKind::Packed && !is_recorded;
+    let unless_unseen = |mode| if mode == Mode::Report && is_unseen { Mode::Off } else { mode };
+    let hours = match (lookup.call_later, context.with_hours) {
+        (true, true) => Mode::Report,
+        (true, false) => Mode::Off,
+        (false, true) => settings.hours.max(Mode::Report),
+        (false, false) => unless_unseen(settings.hours),
+    };
+    let consent = unless_unseen(settings.consent);
+    if hours == Mode::Off && consent == Mode::Off {
+        return;
+    }
+    let profile = tenant.options.profile_of(context.options.profile, context.scope.campaign.as_deref());
+    let key = Key { tenant: tenant.id, profile, hours, consent, with_window: context.with_hours };
+    let (table, mut columns) = (context.stages().policies.table(&checked.view, key, now), PolicyColumns::default());
+    if hours != Mode::Off {
+        table.add_hours(&mut columns, lookup, context.options.address);
+    }
+    if consent != Mode::Off {
+        columns.consents =
+            checked.judgements.distinct().iter().map(|judged| table.consent(judged.judgement())).collect();
+    }
+    checked.judgements.apply(columns);
 }
 
-// === impl CheckKind ===
+impl PolicyCache {
+    fn table(&self, view: &Arc<View>, key: Key, at: Timestamp) -> Arc<Table> {
+        let (mut current, minute) = (self.0.lock(), at.as_second().div_euclid(60));
+        // Freed after the lock is released.
+        let outdated = (!Arc::ptr_eq(&current.view, view) || current.minute != minute).then(|| {
+            std::mem::replace(&mut *current, Generation { view: Arc::clone(view), minute, tables: HashMap::default() })
+        });
+        let table = current.tables.get(&key).cloned().unwrap_or_else(|| {
+            let (hours, (by_address, consents)) =
+                (vec![OnceLock::new(); LocationId::count()].into(), Default::default());
+            let table = Arc::new(Table { key, view: Arc::clone(view), at, hours, by_address, consents });
+            if current.tables.len() < MAX_TABLES {
+                current.tables.insert(key, Arc::clone(&table));
+            }
+            table
+        });
+        drop((current, outdated));
+        table
+    }
+}
 
-impl CheckKind {
-    /// The name in spans.
-    pub(crate) fn as_str(self) -> &'static str {
-        match self {
-            Self::Single => "one",
-            Self::Bulk => "bulk",
-            Self::Packed => "packed",
-            Self::Stream => "stream",
+impl Table {
+    /// Adds the hours of each number. `shared` is the address of numbers that have none of their own.
+    fn add_hours(&self, columns: &mut PolicyColumns, lookup: &Lookup<'_>, shared: Address) {
+        let mut add = |hours: SharedHours| {
+            columns.hours.push(hours);
+            (columns.hours.len() - 1) as u32
+        };
+        let locations = lookup.numbers.iter().map(|number| LocationId::of(*number));
+        columns.hours_index = if lookup.addresses.is_empty() && locations.len() > 1 {
+            let mut indexes = vec![NO_INDEX; self.hours.len()];
+            let index = |id: LocationId| {
+                let index = &mut indexes[id.index()];
+                if *index == NO_INDEX {
+                    *index = add(self.hours(id, shared));
+                }
+                *index
+            };
+            locations.map(index).collect()
+        } else {
+            let addresses = lookup.addresses.iter().copied().chain(std::iter::repeat(shared));
+            locations.zip(addresses).map(|(id, address)| add(self.hours(id, address))).collect()
+        };
+    }
+
+    fn hours(&self, number: LocationId, address: Address) -> SharedHours {
+        let evaluate = || {
+            let (location, technology) = (address.locate(number), self.key.profile.technology);
+            let mut message = policy::hours(self.book(), self.key.hours, &location, technology, self.at);
+            if self.key.with_window {
+                message.window = self.book().weekly_window(&location, technology, self.at);
+            }
+            SharedResult::new(message)
+        };
+        if address.is_empty() {
+            return Arc::clone(self.hours[number.index()].get_or_init(evaluate));
+        }
+        let (mut known, key) = (self.by_address.lock(), (address, Some(number).filter(|_| !address.has_place())));
+        if known.len() >= MAX_ADDRESSES && !known.contains_key(&key) {
+            known.clear();
+        }
+        Arc::clone(known.entry(key).or_insert_with(evaluate))
+    }
+
+    /// None if the number's consent could not be looked up.
+    fn consent(&self, judgement: &Judgement) -> Option<SharedConsent> {
+        let Judgement { line_type, consent, verdict, .. } = *judgement;
+        let evaluate = || {
+            let day = jiff::tz::Offset::UTC.to_datetime(self.at).date();
+            SharedResult::new(policy::consent(
+                self.book(),
+                self.key.consent,
+                self.key.profile,
+                (line_type, consent),
+                day,
+            ))
+        };
+        let result = &self.consents[line_type as usize][consent as usize];
+        (verdict != Verdict::Unknown(Cause::Unavailable)).then(|| Arc::clone(result.get_or_init(evaluate)))
+    }
+
+    fn book(&self) -> Rulebook<'_> {
+        Rulebook::of(&self.view, self.key.tenant)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use dnc_cluster::testing::number;
+
+    use super::*;
+
+    #[test]
+    fn a_cached_result_ends_with_its_window() {
+        let (cache, view) = (PolicyCache::default(), Arc::default());
+        let key = Key {
+            tenant: TenantId(1),
+            profile: CallProfile::default(),
+            hours: Mode::Enforce,
+            consent: Mode::Off,
+            with_window: false,
+        };
+        for address in [Address::default(), Address::parse("NJ", "", "").expect("a state")] {
+            let blocks = |at: &str| {
+                cache
+                    .table(&view, key, at.parse().expect("a time"))
+                    .hours(LocationId::of(number("2015550100")), address)
+                    .blocks()
+            };
+            let times =
+                ["2026-01-15T01:59:00Z", "2026-01-15T01:59:59.999Z", "2026-01-15T02:00:00Z", "2026-01-15T01:59:59Z"];
+            assert_eq!(times.map(blocks), [false, false, true, false]);
         }
     }
 }

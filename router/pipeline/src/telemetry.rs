@@ -16,6 +16,8 @@ pub(crate) struct Tally {
     stale: u64,
     unavailable: u64,
     restored: u64,
+    outside_hours: u64,
+    no_consent: u64,
     invalid: u64,
 }
 
@@ -31,12 +33,14 @@ impl Tally {
             Some(Verdict::Unknown(Cause::Stale)) => &mut self.stale,
             Some(Verdict::Unknown(Cause::Unavailable)) => &mut self.unavailable,
             Some(Verdict::Unknown(Cause::Restored)) => &mut self.restored,
+            Some(Verdict::Unknown(Cause::OutsideHours)) => &mut self.outside_hours,
+            Some(Verdict::Unknown(Cause::NoConsent)) => &mut self.no_consent,
             None => &mut self.invalid,
         } += numbers;
     }
 
     /// The counts with their words in metrics.
-    fn by_verdict(&self) -> [(&'static str, u64); 7] {
+    fn by_verdict(&self) -> [(&'static str, u64); 9] {
         [
             ("clear", self.clear),
             ("listed", self.listed),
@@ -44,6 +48,9 @@ impl Tally {
             ("unknown_stale", self.stale),
             ("unknown_unavailable", self.unavailable),
             ("unknown_restored", self.restored),
+            // Not `unknown_`: the lists were checked, and nothing is wrong with the cluster.
+            ("outside_hours", self.outside_hours),
+            ("no_consent", self.no_consent),
             ("invalid", self.invalid),
         ]
     }

@@ -5,9 +5,10 @@ use dnc_cluster::testing::{Fake, Written, clear, listed, number};
 use dnc_core::audit::{self, Recording};
 use dnc_core::catalog::Change;
 use dnc_core::failure::{Failure, MAX_ID_BYTES};
-use dnc_core::number::{NumberError, PhoneNumber};
-use dnc_core::tenant::DEFAULT_TENANT_ID;
-use dnc_core::verdict::{Cause, Verdict};
+use dnc_core::number::NumberError;
+use dnc_core::policy::{Closure, Consent, Mode};
+use dnc_core::tenant::{DEFAULT_TENANT_ID, SettingsPatch, TenantOptions};
+use dnc_core::verdict::{Cause, Judgement, Verdict};
 use dnc_proto::endpoint;
 use futures::StreamExt;
 use futures::future::join_all;
@@ -24,15 +25,6 @@ const SILENT: &str = "2015550199";
 const UNAVAILABLE: Verdict = Verdict::Unknown(Cause::Unavailable);
 const CHECK: &str = "/dnc.v1.CheckService/Check";
 
-/// Objects to every odd number.
-struct OddNumbers;
-
-impl Policy for OddNumbers {
-    fn objection(&self, number: PhoneNumber, _: &PolicyInput<'_>) -> Option<Cause> {
-        (number.to_u64() % 2 == 1).then_some(Cause::Restored)
-    }
-}
-
 fn cluster() -> Fake {
     let fake = Fake::upgraded();
     fake.judge(number(LISTED), listed("federal"));
@@ -40,7 +32,7 @@ fn cluster() -> Fake {
     fake
 }
 
-fn pipeline_with(fake: &Fake, policies: Vec<Box<dyn Policy>>) -> Pipeline {
+fn pipeline(fake: &Fake) -> Pipeline {
     let deadline = Duration::from_secs(60);
     let limits = Limits {
         max_request_memory: 3 << 20,
@@ -56,11 +48,7 @@ fn pipeline_with(fake: &Fake, policies: Vec<Box<dyn Policy>>) -> Pipeline {
         violations: Violations::new(fake.shared()),
         counters: CheckCounters::default(),
     };
-    Pipeline::new(fake.shared(), limits, AuthSettings::default(), policies, outputs)
-}
-
-fn pipeline(fake: &Fake) -> Pipeline {
-    pipeline_with(fake, Vec::new())
+    Pipeline::new(fake.shared(), limits, AuthSettings::default(), outputs)
 }
 
 fn admit(pipeline: &Pipeline, path: &str, timeout: Option<Duration>) -> Result<Ticket, Rejection> {
@@ -172,19 +160,37 @@ async fn a_number_without_a_result_is_unknown() {
 }
 
 #[tokio::test]
-async fn a_policy_turns_clear_into_unknown_in_every_kind_of_check_and_changes_nothing_else() {
-    let fake = cluster();
-    let (even_clear, odd_listed) = ("2015550102", "2015550103");
-    fake.judge(number(even_clear), clear("federal"));
-    fake.judge(number(odd_listed), listed("federal"));
-    let pipeline = pipeline_with(&fake, vec![Box::new(OddNumbers)]);
-    let texts = [CLEAR, even_clear, odd_listed, SILENT];
-    let expected = [Verdict::Unknown(Cause::Restored), Verdict::Clear, Verdict::Listed, UNAVAILABLE];
+async fn enforced_policies_turn_clear_into_unknown_in_every_kind_of_check_and_change_nothing_else() {
+    let (fake, consented, mut options) = (cluster(), "2015550102", TenantOptions::default());
+    fake.judge(number(consented), Judgement { consent: Consent::Written, ..clear("federal") });
+    let (place, start) = ("US".parse().expect("a country"), jiff::Timestamp::UNIX_EPOCH);
+    options.policies.rules.closures.push(Closure { place, start, end: None, reason: "storm".into() });
+    let (pipeline, texts) = (pipeline(&fake), [CLEAR, consented, LISTED, SILENT]);
+    let set = |hours, consent| {
+        let mut options = options.clone();
+        (options.policies.hours, options.policies.consent) = (hours, consent);
+        fake.change(Change::PatchTenant(
+            SettingsPatch { options: Some(options), ..SettingsPatch::new(DEFAULT_TENANT_ID, None) }.into(),
+        ));
+    };
+    set(Mode::Report, Mode::Off);
+    let reported = context(&pipeline).check(number(CLEAR)).await.expect("checked");
+    assert_eq!(reported.verdict(), Verdict::Clear);
+    assert!(reported.policy.consent.is_none() && reported.policy.hours.is_some_and(|hours| !hours.message().allowed));
+
+    set(Mode::Enforce, Mode::Enforce);
+    let [no_consent, outside_hours] = [Cause::NoConsent, Cause::OutsideHours].map(Verdict::Unknown);
+    let scrubbed = context(&pipeline)
+        .check_scrubbed(&[CLEAR, consented].map(|text| number(text).to_u64()))
+        .await
+        .expect("checked");
+    assert_eq!([0, 1].map(|at| scrubbed.judgements.get(at).expect("two").verdict()), [no_consent, Verdict::Clear]);
+    let expected = [no_consent, outside_hours, Verdict::Listed, UNAVAILABLE];
     assert_eq!(bulk(&pipeline, &texts).await, expected.map(Ok));
     for (text, expected) in texts.into_iter().zip(expected) {
         assert_eq!(verdict(context(&pipeline), text).await, expected);
         assert_eq!(packed(context(&pipeline), text).await, expected);
-        let streamed = context(&pipeline).check_streamed(vec![Ok(number(text))], &[]).await.expect("checked");
+        let streamed = context(&pipeline).check_streamed(vec![Ok(number(text))], &[], &[]).await.expect("checked");
         assert_eq!(streamed.items[0].as_ref().map(|answer| answer.verdict()), Ok(expected));
         let decision = context(&pipeline).gate(number(text)).await.expect("checked");
         assert_eq!((decision.passes, decision.answer.verdict()), (expected == Verdict::Clear, expected));

@@ -15,12 +15,13 @@ use dnc_proto::{PreparedResponse, Preparing, v1};
 use jiff::Timestamp;
 
 use crate::judgement::SharedJudgement;
+use crate::policy::PolicyResults;
 
 /// How much of a text that is no number comes back with its error, in characters.
 const MAX_ECHO_CHARS: usize = 64;
 
 /// Bytes that an answer with the evidence of one list takes, about.
-pub const WRITTEN: usize = 256;
+pub const WRITTEN: usize = 512;
 
 /// The answer to a check of one number.
 #[derive(Clone, Debug)]
@@ -33,6 +34,8 @@ pub struct Answer {
     pub revision: u64,
     /// When.
     pub checked_at: Timestamp,
+    /// The calling hours and consent.
+    pub policy: PolicyResults,
 }
 
 /// Writes answers as the JSON of [`CheckAnswer`]. The judgement with its evidence is most of that text, and is serialized only once.
@@ -45,7 +48,7 @@ pub struct JsonWriter {
 
 impl JsonWriter {
     /// The size of an answer with the evidence of one list.
-    pub const USUAL_BYTES: usize = 512;
+    pub const USUAL_BYTES: usize = 1_024;
     const START: &str = r#"{"phone_number":""#;
 
     /// A writer for the answers of one request. An empty `call_id` is left out.
@@ -62,11 +65,11 @@ impl JsonWriter {
 
     /// Appends one answer.
     pub fn write(&self, answer: &Answer, json: &mut Vec<u8>) {
-        for part in
-            [Self::START.as_bytes(), answer.number.text().as_bytes(), answer.judged.json().as_bytes(), &self.end]
-        {
+        for part in [Self::START.as_bytes(), answer.number.text().as_bytes(), answer.judged.json().as_bytes()] {
             json.extend_from_slice(part);
         }
+        answer.policy.write_json(json);
+        json.extend_from_slice(&self.end);
     }
 
     /// The text between the number and the revision, which depends on the judgement alone.
@@ -87,7 +90,11 @@ impl Answer {
 
     /// The answer as a message.
     pub fn into_message(self, correlation_id: String) -> v1::CheckResponse {
-        let judged = shared(&self.judged);
+        let judged = v1::CheckResponse {
+            hours: self.policy.hours.as_ref().map(|hours| hours.message().clone()),
+            consent: self.policy.consent.as_ref().map(|consent| consent.message().clone()),
+            ..shared(&self.judged)
+        };
         self.worded(correlation_id, judged)
     }
 
@@ -112,6 +119,7 @@ impl Answer {
     /// Writes the same behind what is there, for one of several numbers that were judged together.
     pub fn write(&self, correlation_id: &str, together: &Preparing, buffer: &mut Vec<u8>) {
         together.write(self.judged.encoded(), self.number.text().as_bytes(), correlation_id, buffer);
+        self.policy.write(buffer);
     }
 }
 
@@ -124,6 +132,7 @@ pub fn shared(judged: &SharedJudgement) -> v1::CheckResponse {
     };
     v1::CheckResponse {
         verdict: verdict(judged).into(),
+        list_verdict: verdict(judged.of_lists()).into(),
         unknown_cause: cause.into(),
         // Only CLEAR may be called.
         may_call: judged == Verdict::Clear,
@@ -175,6 +184,8 @@ fn packed_verdict(verdict: Verdict) -> v1::PackedVerdict {
         Verdict::Unknown(Cause::Stale) => v1::PackedVerdict::Stale,
         Verdict::Unknown(Cause::Unavailable) => v1::PackedVerdict::Unavailable,
         Verdict::Unknown(Cause::Restored) => v1::PackedVerdict::Restored,
+        Verdict::Unknown(Cause::OutsideHours) => v1::PackedVerdict::OutsideHours,
+        Verdict::Unknown(Cause::NoConsent) => v1::PackedVerdict::NoConsent,
     }
 }
 
@@ -255,6 +266,8 @@ fn cause(cause: Cause) -> v1::UnknownCause {
         Cause::Stale => v1::UnknownCause::Stale,
         Cause::Unavailable => v1::UnknownCause::Unavailable,
         Cause::Restored => v1::UnknownCause::Restored,
+        Cause::OutsideHours => v1::UnknownCause::OutsideHours,
+        Cause::NoConsent => v1::UnknownCause::NoConsent,
     }
 }
 
@@ -276,6 +289,7 @@ mod tests {
     use dnc_proto::json::{cause_word, reason_word};
 
     use super::*;
+    use crate::policy::SharedResult;
     use crate::samples::{clear, listed, number};
 
     /// Listed by a rule and by a list, of which an exemption lifts the second.
@@ -302,9 +316,13 @@ mod tests {
         ];
         for judgement in judgements {
             let judged = Arc::new(SharedJudgement::from(judgement));
-            for phone_number in ["2015550100", "2015550101"] {
+            let both = PolicyResults {
+                hours: Some(SharedResult::new(v1::CallingHours { mode: "report".into(), ..Default::default() })),
+                consent: Some(SharedResult::new(v1::ConsentCheck { allowed: true, ..Default::default() })),
+            };
+            for (phone_number, policy) in [("2015550100", both), ("2015550101", PolicyResults::default())] {
                 let (number, judged) = (number(phone_number), Arc::clone(&judged));
-                let answer = Answer { number, judged, revision: 7, checked_at: Timestamp::UNIX_EPOCH };
+                let answer = Answer { number, judged, revision: 7, checked_at: Timestamp::UNIX_EPOCH, policy };
                 let message = answer.clone().into_message("c".into());
                 assert_eq!(message.may_call, answer.verdict() == Verdict::Clear);
                 for call_id in ["", "a \"call\""] {
@@ -334,7 +352,14 @@ mod tests {
         for known in reasons {
             assert_eq!(reason_word(reason(known)), known.as_str());
         }
-        for known in [Cause::NotCovered, Cause::Stale, Cause::Unavailable, Cause::Restored] {
+        for known in [
+            Cause::NotCovered,
+            Cause::Stale,
+            Cause::Unavailable,
+            Cause::Restored,
+            Cause::OutsideHours,
+            Cause::NoConsent,
+        ] {
             assert_eq!(cause_word(cause(known)), known.as_str());
         }
     }

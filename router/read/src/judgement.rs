@@ -1,12 +1,13 @@
 //! A judgement with the words for it. Many numbers share one, so the words are made once, when somebody first needs them.
 
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
-use dnc_core::verdict::{Judgement, Verdict};
+use dnc_core::verdict::{Cause, Judgement, Verdict};
 use dnc_proto::v1;
 use prost::Message;
 
 use crate::answer;
+use crate::policy::PolicyKind;
 
 /// A judgement of one or of many numbers.
 #[derive(Debug)]
@@ -15,6 +16,8 @@ pub struct SharedJudgement {
     told: OnceLock<v1::PackedAnswer>,
     encoded: OnceLock<Vec<u8>>,
     json: OnceLock<String>,
+    /// This judgement as UNKNOWN, outside the calling hours and without consent.
+    withheld: [OnceLock<Arc<SharedJudgement>>; 2],
 }
 
 // === impl SharedJudgement ===
@@ -40,6 +43,19 @@ impl SharedJudgement {
         self.encoded.get_or_init(|| answer::shared(self).encode_to_vec())
     }
 
+    /// This judgement with the verdict UNKNOWN because of a policy. The evidence stays.
+    pub(crate) fn withheld(&self, by: PolicyKind) -> &Arc<SharedJudgement> {
+        self.withheld[by as usize].get_or_init(|| {
+            let cause = match by {
+                PolicyKind::Hours => Cause::OutsideHours,
+                PolicyKind::Consent => Cause::NoConsent,
+            };
+            Arc::new(
+                Judgement { verdict: Verdict::Unknown(cause), valid_until_ms: None, ..self.judgement.clone() }.into(),
+            )
+        })
+    }
+
     /// The same as JSON.
     pub(crate) fn json(&self) -> &str {
         self.json.get_or_init(|| answer::JsonWriter::shared(self))
@@ -48,6 +64,7 @@ impl SharedJudgement {
 
 impl From<Judgement> for SharedJudgement {
     fn from(judgement: Judgement) -> SharedJudgement {
-        SharedJudgement { judgement, told: OnceLock::new(), encoded: OnceLock::new(), json: OnceLock::new() }
+        let (told, encoded, json, withheld) = Default::default();
+        SharedJudgement { judgement, told, encoded, json, withheld }
     }
 }

@@ -17,25 +17,14 @@ pub fn listed(registry: &str) -> Judgement {
         verdict: Verdict::Listed,
         reasons: vec![Reason::FederalDncRegistry],
         evidence: vec![evidence(registry, true)],
-        exemption: None,
-        missing: Vec::new(),
-        notes: Vec::new(),
-        valid_until_ms: None,
+        ..Judgement::unavailable()
     }
 }
 
 /// What a registry that covers a number and does not list it says.
 pub fn clear(registry: &str) -> Judgement {
     let evidence = vec![evidence(registry, false)];
-    Judgement {
-        verdict: Verdict::Clear,
-        reasons: Vec::new(),
-        evidence,
-        exemption: None,
-        missing: Vec::new(),
-        notes: Vec::new(),
-        valid_until_ms: None,
-    }
+    Judgement { verdict: Verdict::Clear, evidence, ..Judgement::unavailable() }
 }
 
 fn evidence(registry: &str, listed: bool) -> Evidence {

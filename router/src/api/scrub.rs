@@ -43,8 +43,17 @@ impl Upload {
         chunks: impl Stream<Item = Result<Bytes>> + Unpin,
     ) -> Result<Self> {
         let mut scrub = settings(header, call.options.max_upload_bytes)?;
-        let Scrub { id, checked_by, brand, campaign, .. } = scrub.clone();
-        let context = call.ticket.context(CallDetails { call_id: id, checked_by, brand, campaign })?;
+        let Scrub { id, checked_by, brand, campaign, call: options, with_hours, .. } = scrub.clone();
+        let details = CallDetails {
+            call_id: id,
+            checked_by,
+            brand,
+            campaign,
+            options: Some(options),
+            call_later: true,
+            with_hours,
+        };
+        let context = call.ticket.context(details)?;
         scrub.checked_by = match (scrub.checked_by.as_str(), context.audit_ids().key) {
             (name, "") | ("", name) => name.into(),
             (name, key) => format!("{name} ({key})"),
@@ -90,7 +99,8 @@ async fn blocking<T: Send + 'static>(
 }
 
 fn settings(header: v1::ScrubHeader, max_bytes: u64) -> std::result::Result<Scrub, Invalid> {
-    let v1::ScrubHeader { file_name, csv_column, checked_by, brand, campaign, verbatim, .. } = header;
+    let v1::ScrubHeader { file_name, csv_column, checked_by, brand, campaign, verbatim, options, with_hours, .. } =
+        header;
     Invalid::limit("csv_column", &csv_column, 256)?;
     let mode = match (header.blank_blocked, header.annotate) {
         (true, true) => return Err(Invalid::new("blank_blocked", "cannot be combined with annotate")),
@@ -100,7 +110,18 @@ fn settings(header: v1::ScrubHeader, max_bytes: u64) -> std::result::Result<Scru
     };
     let (file_name, reading) = upload::settings(file_name, header.default_country, max_bytes)?;
     let reading = dnc_files::Options { csv_column: Some(csv_column).filter(|columns| !columns.is_empty()), ..reading };
-    Ok(Scrub { id: dnc_scrub::new_id(), file_name, reading, mode, verbatim, checked_by, brand, campaign })
+    Ok(Scrub {
+        id: dnc_scrub::new_id(),
+        file_name,
+        reading,
+        mode,
+        verbatim,
+        checked_by,
+        brand,
+        campaign,
+        call: options.unwrap_or_default(),
+        with_hours,
+    })
 }
 
 impl Checker for PipelineChecker {

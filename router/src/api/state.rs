@@ -203,7 +203,7 @@ fn pipeline(
     let (deadline, max_request_memory) = (options.deadline(), options.request_memory());
     let limits = Limits { deadline, max_in_flight, max_request_memory, max_connections, max_bulk_grpc, max_bulk_rest };
     let auth = AuthSettings { mode, admin_key, tokens, tenant_limits: options.tenant_limits.clone() };
-    Pipeline::new(cluster.clone(), limits, auth, Vec::new(), outputs)
+    Pipeline::new(cluster.clone(), limits, auth, outputs)
 }
 
 #[cfg(test)]

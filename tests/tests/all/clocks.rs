@@ -1,6 +1,7 @@
 //! A router whose machine has a wrong clock judges the age of lists by the cluster's, and says so.
 
 use std::fs;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -16,29 +17,35 @@ use jiff::ToSpan;
 const SLOW: Victim = Victim { role: Role::Router, index: 1 };
 const BEHIND_S: i64 = 10 * 86_400;
 
-/// All on loopback; between one process and its clock stands the library of the chaos suite.
-struct WithSlowClock(PathBuf);
+/// All on loopback. The library of the chaos suite shifts the clock of one process, or of all.
+#[derive(Clone)]
+pub struct ShiftedClock(PathBuf, Option<Victim>);
 
-// === impl WithSlowClock ===
+// === impl ShiftedClock ===
 
-impl WithSlowClock {
-    fn new(folder: &Path) -> Result<Self> {
+impl ShiftedClock {
+    pub fn new(folder: &Path, only: Option<Victim>, ahead_s: i64) -> Result<Self> {
         let (source, library) = (folder.join("shim.c"), folder.join("shim.so"));
         fs::write(&source, include_str!("../../../chaos/src/disk/shim.c"))?;
         let mut compiler = Command::new("cc");
         compiler.args(["-shared", "-fPIC", "-o"]).arg(&library).arg(&source).arg("-ldl");
         ensure!(compiler.status().context("run cc")?.success(), "the library is not built");
-        // Four numbers, of which the third is how many seconds the clock is ahead.
-        let told = [0, 0, -BEHIND_S, 0].map(i64::to_ne_bytes).concat();
-        fs::write(folder.join("control"), told)?;
-        Ok(Self(folder.to_owned()))
+        fs::write(folder.join("control"), [0; 32])?;
+        let clock = Self(folder.to_owned(), only);
+        clock.shift(ahead_s)?;
+        Ok(clock)
+    }
+
+    /// Sets how far the clock is ahead: the third of four numbers in a file that running processes have mapped.
+    pub fn shift(&self, ahead_s: i64) -> Result<()> {
+        Ok(fs::File::options().write(true).open(self.0.join("control"))?.write_all_at(&ahead_s.to_ne_bytes(), 16)?)
     }
 }
 
-impl Places for WithSlowClock {
+impl Places for ShiftedClock {
     fn place(&mut self, process: Victim, data: &Path) -> Result<Place> {
         let mut place = Loopback.place(process, data)?;
-        if process == SLOW {
+        if self.1.is_none_or(|only| only == process) {
             let variable = |name: &str, file: &str| (name.to_owned(), self.0.join(file).display().to_string());
             place.around.variables = vec![variable("LD_PRELOAD", "shim.so"), variable("CHAOS_CONTROL", "control")];
         }
@@ -50,7 +57,7 @@ impl Places for WithSlowClock {
 async fn a_router_whose_clock_is_behind_clears_no_number_by_a_list_that_is_too_old() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let size = Size { meta: 1, ..Size::default() };
-    let cluster = Cluster::start_in(size, &mut WithSlowClock::new(folder.path())?).await?;
+    let cluster = Cluster::start_in(size, &mut ShiftedClock::new(folder.path(), Some(SLOW), -BEHIND_S)?).await?;
     // A federal list answers for 31 days.
     let file = |days: i64, area| {
         Ok::<_, jiff::Error>(list_file(today().checked_sub(days.days())?, area, &[number(area, 100)]))

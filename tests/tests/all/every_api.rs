@@ -12,10 +12,12 @@ use dnc_proto::v1::gate_service_client::GateServiceClient;
 use dnc_proto::{TENANT_KEY, v1};
 use dnc_tests::cluster::{Audited, Cluster, Loopback, READY_LIMIT, Size};
 use dnc_tests::http;
-use dnc_tests::numbers::Numbers;
+use dnc_tests::numbers::{Numbers, list_file, number, today};
 use dnc_tests::wait::until;
 use serde_json::{Value, json};
 use tonic::{Code, Request, Status};
+
+use crate::clocks::ShiftedClock;
 
 const LIMIT: Duration = Duration::from_secs(60);
 
@@ -113,8 +115,14 @@ async fn grpc(cluster: &Cluster, (api, router): (Api, usize), call: Call<'_>) ->
             checks.bulk_check(request(bulk, call)?).await?.into_inner().results.pop()
         }
         Api::Packed => {
-            let packed =
-                v1::PackedCheckRequest { numbers: vec![call.number.to_u64()], call_id, checked_by, brand, campaign };
+            let packed = v1::PackedCheckRequest {
+                numbers: vec![call.number.to_u64()],
+                call_id,
+                checked_by,
+                brand,
+                campaign,
+                ..Default::default()
+            };
             checks.packed_check(request(packed, call)?).await?.into_inner().result(0)
         }
         _ => {
@@ -235,5 +243,49 @@ async fn every_check_api_gives_the_same_verdicts_rejections_and_audit_records() 
     for (call_id, records) in &by_call {
         assert_eq!(records, first, "{call_id}");
     }
+    cluster.passed()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_api_returns_clear_from_a_cache_after_nine_in_the_evening() -> Result<()> {
+    let now = jiff::Timestamp::now().in_tz("America/New_York")?;
+    let nine = now.date().tomorrow()?.at(21, 0, 0, 0).to_zoned(now.time_zone().clone())?.timestamp().as_second();
+    let ahead_s = |seconds_left: i64| nine - seconds_left - jiff::Timestamp::now().as_second();
+    let folder = tempfile::tempdir()?;
+    let clock = ShiftedClock::new(folder.path(), None, ahead_s(240))?;
+    let mut cluster = Cluster::start_in(Size { meta: 1, ..Size::default() }, &mut clock.clone()).await?;
+    until(LIMIT, "the feature level", || async { Ok((cluster.catalog().await?.level == LEVEL).then_some(())) }).await?;
+    cluster.import(&[list_file(today(), 201, &[number(201, 100)])]).await?;
+    let (json, enforce) = ([("content-type", "application/json")], json!({"hours": "enforce"}).to_string());
+    let changed = http::send(cluster.routers[0].http, "PATCH", "/api/v1/dnc/policies", &json, enforce).await?;
+    ensure!(changed.status == 200, "{}", changed.text());
+    let dialer = key(&cluster, "telephony", false).await?.0;
+    cluster.routers[1].set_variable("DNC_SHORTCUT", "false");
+    cluster.routers[1].restart(READY_LIMIT).await?;
+
+    let call = Call { key: &dialer, tenant: "default", number: number(201, 101), call_id: "" };
+    for api in APIS {
+        assert_eq!(check(&cluster, api, call).await?, Ok("CLEAR".into()), "{api:?}");
+    }
+    let ahead_s = ahead_s(6);
+    clock.shift(ahead_s)?;
+    // Whether each router has denied a call yet.
+    let is_late = [false; 2].map(std::cell::Cell::new);
+    let load = async |api: (Api, usize)| {
+        let mut denied = 0;
+        while denied < 50 {
+            let was_late = is_late[api.1].get();
+            let verdict = check(&cluster, api, call).await?.map_err(|status| anyhow::anyhow!("{api:?}: {status}"))?;
+            let is_denied = verdict == if api.0 == Api::RestGate { "UNKNOWN" } else { "UNKNOWN (outside_hours)" };
+            ensure!(is_denied || (verdict == "CLEAR" && !was_late), "{api:?}: {verdict} after {denied} denials");
+            ensure!(!is_denied || jiff::Timestamp::now().as_second() + ahead_s >= nine - 1, "{api:?} was denied early");
+            is_late[api.1].set(is_late[api.1].get() || is_denied);
+            denied += u32::from(is_denied);
+            let result = grpc(&cluster, (Api::Check, api.1), call).await?.context("a result")?;
+            ensure!(result.may_call == (result.checked_at.context("a time")?.seconds < nine), "{result:?}");
+        }
+        Ok(())
+    };
+    tokio::time::timeout(LIMIT, futures::future::try_join_all(APIS.map(load))).await??;
     cluster.passed()
 }

@@ -25,6 +25,7 @@ mod moves;
 mod opt_outs;
 mod ordinary;
 mod packed;
+mod policies;
 mod privacy;
 mod prompt;
 mod readme;

@@ -19,6 +19,8 @@ fn bare(response: &v1::CheckResponse) -> v1::CheckResponse {
         revision: 0,
         checked_at: None,
         correlation_id: String::new(),
+        shared_hours: None,
+        shared_consent: None,
         ..response.clone()
     }
 }

@@ -44,7 +44,7 @@ impl Office {
         self.expect(line, true, "")
     }
 
-    fn says(&self, line: &str, words: &str) -> Result<String> {
+    pub fn says(&self, line: &str, words: &str) -> Result<String> {
         self.expect(line, true, words)
     }
 
@@ -61,7 +61,7 @@ impl Office {
         Ok(output)
     }
 
-    fn check(&self, arguments: &str, verdict: &str) -> Result<String> {
+    pub fn check(&self, arguments: &str, verdict: &str) -> Result<String> {
         self.run(&format!("check {arguments} --expect {verdict}"))
     }
 }

@@ -82,6 +82,9 @@ struct Grant {
     /// The request for consent as it was presented, or where a copy of it is stored.
     #[arg(long, value_name = "TEXT", default_value = "")]
     consent_request: String,
+    /// Seller or brand that the exemption is limited to. It then applies only to checks that name this brand.
+    #[arg(long, visible_alias = "seller", value_name = "NAME", default_value = "")]
+    brand: String,
     /// Free-text notes.
     #[arg(long, value_name = "TEXT", default_value = "")]
     notes: String,
@@ -136,6 +139,9 @@ enum Ground {
     Inquiry,
     /// Written consent.
     Consent,
+    /// Consent that is not in writing. It is enough for informational calls, and overrides no listing.
+    #[value(name = "express_consent", alias = "express-consent")]
+    ExpressConsent,
 }
 
 // === impl Ground ===
@@ -146,6 +152,7 @@ impl Ground {
             Ground::Purchase => exemption::Ground::Purchase,
             Ground::Inquiry => exemption::Ground::Inquiry,
             Ground::Consent => exemption::Ground::Consent,
+            Ground::ExpressConsent => exemption::Ground::ExpressConsent,
         }
     }
 }
@@ -174,6 +181,7 @@ async fn grant(asked: Grant) -> Result<()> {
         consumer_name: asked.consumer_name,
         purpose: asked.purpose,
         consent_request: asked.consent_request,
+        brand: asked.brand,
         notes: asked.notes,
         granted_by: asked.granted_by,
         request_id: asked.request_id,
@@ -202,7 +210,7 @@ fn federal_end(ground: Ground, since: &str) -> Option<Date> {
     let months = match ground {
         Ground::Purchase => exemption::Months::default().purchase,
         Ground::Inquiry => exemption::Months::default().inquiry,
-        Ground::Consent => return None,
+        Ground::Consent | Ground::ExpressConsent => return None,
     };
     let end = since.parse::<Date>().ok()?.checked_add(Span::new().months(months)).ok()?;
     Some(end).filter(|end| *end <= Timestamp::now().to_zoned(TimeZone::UTC).date())
@@ -260,12 +268,13 @@ fn table(found: &[Exemption]) -> Result<()> {
             one.ground.clone(),
             one.since.clone(),
             plain(&one.expires_at),
+            plain(&one.brand),
             plain(&one.source),
             plain(&one.granted_by),
             plain(&one.proof),
             ended,
         ]
     };
-    let head = ["NUMBER", "EXEMPTION", "BASIS", "SINCE", "EXPIRES", "SOURCE", "BY", "PROOF", "ENDED"];
+    let head = ["NUMBER", "EXEMPTION", "BASIS", "SINCE", "EXPIRES", "BRAND", "SOURCE", "BY", "PROOF", "ENDED"];
     output::table(&head, &found.iter().map(row).collect::<Vec<_>>())
 }

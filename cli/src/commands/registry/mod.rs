@@ -59,7 +59,7 @@ struct Create {
     /// Registry name: lowercase letters, digits, '-', '_' and '.'.
     name: String,
     /// Registry type: federal (such as the National DNC Registry), state, internal (opt-outs), litigation, wireless or
-    /// partner.
+    /// partner. For line types: wireless_blocks, ported_to_wireless or ported_to_landline.
     #[arg(long = "type", value_name = "TYPE")]
     kind: String,
     /// Tenant that owns the registry. By default, it is shared by all tenants that subscribe to it.

@@ -16,8 +16,18 @@ pub struct RouterChecker {
 
 impl RouterChecker {
     pub fn new(client: &Client, scrub: &Scrub) -> Self {
-        let Scrub { id: call_id, checked_by, brand, campaign, .. } = scrub.clone();
-        let request = v1::PackedCheckRequest { numbers: Vec::new(), call_id, checked_by, brand, campaign };
+        let Scrub { id: call_id, checked_by, brand, campaign, call, with_hours, .. } = scrub.clone();
+        let (numbers, options) = (Vec::new(), Some(call));
+        let request = v1::PackedCheckRequest {
+            numbers,
+            call_id,
+            checked_by,
+            brand,
+            campaign,
+            options,
+            call_later: true,
+            with_hours,
+        };
         Self { client: client.clone(), request }
     }
 }

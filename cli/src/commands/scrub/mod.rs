@@ -49,6 +49,11 @@ pub struct ScrubArgs {
     /// Campaign that the calls belong to. Opt-outs limited to another campaign do not apply.
     #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
     campaign: String,
+    #[command(flatten)]
+    call: super::policy::CallKind,
+    /// Add columns with each number's time zones and weekly calling window. A scrub never blocks a row by the hour.
+    #[arg(long)]
+    with_hours: bool,
     /// Person or system that scrubs, for the receipt and the audit log. Default: your login name.
     #[arg(long, value_name = "NAME")]
     checked_by: Option<String>,
@@ -155,6 +160,8 @@ impl ScrubArgs {
             checked_by: self.checked_by.clone().or_else(login).unwrap_or_else(|| "dnc".into()),
             brand: self.brand.clone(),
             campaign: self.campaign.clone(),
+            call: self.call.options(),
+            with_hours: self.with_hours,
         }
     }
 }

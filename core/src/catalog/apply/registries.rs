@@ -9,6 +9,9 @@ use crate::registry::{Extent, Registry, Settings, SyncState, check_name};
 impl Catalog {
     pub(super) fn create_registry(&mut self, new: NewRegistry) -> Result<Decision, Refusal> {
         check_name(&new.name)?;
+        if new.kind.is_line_type() {
+            self.check_level(crate::release::TENANT_ISOLATION)?;
+        }
         if let Some(known) = self.registry_named(&new.name) {
             let same = known.kind == new.kind && known.owner == new.owner && known.settings == new.settings;
             return if same && !known.retired {

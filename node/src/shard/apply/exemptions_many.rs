@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_consensus::Transition;
 use dnc_core::command::{MAX_BATCH, ShardRefusal, ShardReply};
-use dnc_core::exemption::{Exemption, Ground, SUPERSEDED};
+use dnc_core::exemption::{Exemption, SUPERSEDED};
 use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::suppression::Removal;
@@ -36,8 +36,10 @@ pub(super) fn refuse_withdrawn(new: &Exemption, known: &[Kept]) -> Result<(), Sh
             .as_ref()
             .is_some_and(|end| end.request.is_none() && !is_superseded(end) && !old.has_expired(end.removed_ms))
     };
-    let is_like =
-        |old: &&Exemption| old.ground == new.ground && (new.ground == Ground::Consent || old.source() == new.source());
+    let is_like = |old: &&Exemption| {
+        (old.ground.is_consent() && new.ground.is_consent())
+            || (old.ground == new.ground && old.source() == new.source())
+    };
     let latest = known.iter().filter(is_withdrawn).map(|(old, _)| old).filter(is_like).map(|old| old.since).max();
     latest.filter(|day| new.since <= *day).map_or(Ok(()), |day| Err(ShardRefusal::Withdrawn(day)))
 }
@@ -173,7 +175,7 @@ fn place(known: &[Kept], new: &Exemption) -> Result<Place, Stop> {
     for (at, (old, _)) in known.iter().enumerate().filter(|(_, (_, removal))| removal.is_none()) {
         // Other notes or proofs of the same purchase are none of another one.
         let says = |one: &Exemption| (one.ground, one.since, one.expires_ms);
-        let is_of_source = source_of(old)? == source;
+        let is_of_source = source_of(old)? == source && old.brand() == new.brand();
         if old.id == new.id || (is_of_source && says(old) == says(new)) {
             return Ok(Place::Taken(old.id));
         }

@@ -1,4 +1,4 @@
-//! Creates tenants and changes their settings. Every setting is changed through [`Tenants::patch`].
+//! Creates tenants and changes their settings. Policies are changed through [`Tenants::patch_policies`], and all else through [`Tenants::patch`].
 //!
 //! Settings change verdicts, so a change is acknowledged only once it is in force on every router.
 
@@ -10,12 +10,12 @@ use std::sync::Arc;
 use dnc_cluster::SharedCluster;
 use dnc_cluster::decide::{self, ChangeError, RETRIES};
 use dnc_core::access::{Access, Denied, Principal};
-use dnc_core::catalog::{Change, Decision, Refusal};
+use dnc_core::catalog::{Catalog, Change, Decision, Refusal};
 use dnc_core::failure::{Failure, Invalid, Kind};
 use dnc_core::ids::TenantId;
 use dnc_core::registry::check_name;
 use dnc_core::release::TENANT_ISOLATION;
-use dnc_core::tenant::{Tenant, Terms};
+use dnc_core::tenant::{DEFAULT_TENANT_ID, SettingsPatch, Tenant, Terms};
 use dnc_meta_client::CatalogSnapshot;
 use dnc_proto::v1;
 use tracing::info;
@@ -164,12 +164,32 @@ impl Tenants {
     /// Changes any settings of a tenant. When it returns, no router uses the old ones.
     pub async fn patch(&self, by: &Principal, id: TenantId, asked: &v1::TenantSettingsPatch) -> Result<Found, Error> {
         patch::authorize(by, asked)?;
+        let read = |catalog: &Catalog, before: &Tenant| patch::read(by, catalog, before, asked, dnc_clock::today());
+        self.change(id, asked.edition == 0, read).await
+    }
+
+    /// Changes a tenant's policies, or the rules of all tenants. When it returns, no router uses the old ones.
+    pub async fn patch_policies(&self, id: TenantId, asked: &v1::PoliciesPatch) -> Result<Found, Error> {
+        let read = |_: &Catalog, before: &Tenant| {
+            let options = crate::policies::apply(before.options.clone(), asked, dnc_clock::timestamp())?;
+            Ok(SettingsPatch { options: Some(options), ..SettingsPatch::new(before.id, Some(before.edition)) })
+        };
+        let Found { known, .. } = self.change(if asked.global { DEFAULT_TENANT_ID } else { id }, true, read).await?;
+        Ok(Found { known, id })
+    }
+
+    /// Proposes the patch that `read` makes of the current settings. If they change meanwhile, it `may_retry`.
+    async fn change(
+        &self,
+        id: TenantId,
+        may_retry: bool,
+        read: impl Fn(&Catalog, &Tenant) -> Result<SettingsPatch, Error>,
+    ) -> Result<Found, Error> {
         let (deadline, mut retries) = (decide::deadline(), 0);
         loop {
             // Omitted settings keep their current values, which this router may not have seen yet.
             let (_, known) = decide::propose(&self.cluster, &Change::Read, deadline).await?;
-            let before = known.catalog.tenants.get(&id).ok_or(Error::Unknown)?;
-            let patch = patch::read(by, &known.catalog, before, asked, dnc_clock::today())?;
+            let patch = read(&known.catalog, known.catalog.tenants.get(&id).ok_or(Error::Unknown)?)?;
             let change = match patch.single_change() {
                 _ if known.catalog.level >= TENANT_ISOLATION => Change::PatchTenant(patch.into()),
                 Some(change) => change,
@@ -177,7 +197,7 @@ impl Tenants {
                 None => return Err(Error::NotUpgraded),
             };
             match decide::decide(&self.cluster, &change, deadline).await {
-                Err(ChangeError::Refused(Refusal::Edited)) if asked.edition == 0 && retries < RETRIES => retries += 1,
+                Err(ChangeError::Refused(Refusal::Edited)) if may_retry && retries < RETRIES => retries += 1,
                 decided => {
                     let (_, known) = decided?;
                     info!(tenant = %id, "tenant changed");

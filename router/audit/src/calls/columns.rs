@@ -1,11 +1,12 @@
 //! What the columns of a call log mean. Each counts by its name, because the calling and the called number look alike.
 
 use dnc_core::failure::MAX_ID_BYTES;
+use dnc_core::policy::{Address, CallProfile};
 use dnc_files::{ColumnMapping, plain_name};
 use dnc_proto::v1::MadeCall;
 
 /// Each field, and the names that dialers and switches use for it, the best first.
-const NAMES: [(&str, &str); 20] = [
+const NAMES: [(&str, &str); 26] = [
     (
         "phone_number",
         "phonenumberdialed callednumber dialednumber numberdialed numbercalled destinationnumber destination dst to tonumber \
@@ -33,6 +34,13 @@ const NAMES: [(&str, &str); 20] = [
     ("caller_id_name", "calleridname"),
     ("caller_id_proof", "calleridproof"),
     ("transferred_to", "transferredto transferto"),
+    // A switch's `channel` is a line, and a log's `time_zone` may be the log's own.
+    ("channel", ""),
+    ("purpose", "callpurpose"),
+    ("technology", "technology"),
+    ("state", "state"),
+    ("zip", "zip zipcode postalcode"),
+    ("time_zone", "calledpartytimezone"),
     ("ignore", ""),
 ];
 /// The positions of the fields in Asterisk's `Master.csv`, which has no header and at least 16 columns.
@@ -160,6 +168,7 @@ pub fn set(call: &mut MadeCall, field: &str, cell: &str) -> bool {
         "caller_id_name" => &mut call.caller_id_name,
         "caller_id_proof" => &mut call.caller_id_proof,
         "transferred_to" => &mut call.transferred_to,
+        "channel" | "purpose" | "technology" | "state" | "zip" | "time_zone" => return set_option(call, field, cell),
         "duration_s" => {
             call.duration_s = seconds(cell);
             return call.duration_s.is_some();
@@ -179,6 +188,20 @@ pub fn set(call: &mut MadeCall, field: &str, cell: &str) -> bool {
     };
     cell[..cell.floor_char_boundary(MAX_ID_BYTES)].clone_into(target);
     target.len() == cell.len()
+}
+
+/// Sets a field for calling hours or consent, if the cell is valid.
+fn set_option(call: &mut MadeCall, field: &str, cell: &str) -> bool {
+    let (target, is_valid) = match field {
+        "channel" => (&mut call.channel, CallProfile::parse(cell, "", "").is_ok()),
+        "purpose" => (&mut call.purpose, CallProfile::parse("", cell, "").is_ok()),
+        "technology" => (&mut call.technology, CallProfile::parse("", "", cell).is_ok()),
+        "state" => (&mut call.state, Address::parse(cell, "", "").is_ok()),
+        "zip" => (&mut call.zip, Address::parse("", cell, "").is_ok()),
+        _ => (&mut call.time_zone, Address::parse("", "", cell).is_ok()),
+    };
+    if is_valid { cell } else { "" }.clone_into(target);
+    is_valid
 }
 
 /// Seconds, `M:SS` or `H:MM:SS`.

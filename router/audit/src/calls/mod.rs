@@ -2,6 +2,7 @@
 
 mod columns;
 pub mod import;
+mod policy;
 mod times;
 pub mod verdict;
 
@@ -15,6 +16,7 @@ use dnc_core::audit::Actor;
 use dnc_core::failure::{Invalid, MAX_ID_BYTES};
 use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
+use dnc_core::policy::{Address, CallOptions, CallProfile, Technology};
 use dnc_proof::entry::Kind;
 use dnc_proof::facts::{Context, Fact};
 use dnc_proof::records::{Builder, Record};
@@ -57,6 +59,7 @@ pub struct Call {
     id: String,
     brand: String,
     campaign: String,
+    options: CallOptions,
     /// Its other fields that have a value, by name.
     details: BTreeMap<String, String>,
 }
@@ -81,6 +84,11 @@ impl Call {
         if !["", "consumer", "business"].contains(&call.called_party.as_str()) {
             return Err(Invalid::new("called_party", "must be consumer or business"));
         }
+        let mut profile = CallProfile::parse(&call.channel, &call.purpose, &call.technology)?;
+        if call.prerecorded == Some(true) && profile.technology != Some(Technology::AiVoice) {
+            profile.technology = Some(Technology::Prerecorded);
+        }
+        let options = CallOptions { profile, address: Address::parse(&call.state, &call.zip, &call.time_zone)? };
         let mut details = BTreeMap::new();
         for (field, text) in [
             ("calling_number", call.calling_number),
@@ -99,7 +107,7 @@ impl Call {
             Invalid::limit(field, &text, MAX_ID_BYTES)?;
             details.extend((!text.is_empty()).then(|| (field.to_owned(), text)));
         }
-        Ok(Call { number, at_ms, id: call.call_id, brand: call.brand, campaign: call.campaign, details })
+        Ok(Call { number, at_ms, id: call.call_id, brand: call.brand, campaign: call.campaign, options, details })
     }
 }
 

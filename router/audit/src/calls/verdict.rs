@@ -8,6 +8,7 @@ use dnc_core::catalog::history::{Epoch, MAX_SKEW_MS, PastView};
 use dnc_core::ids::{RequestId, ShardId, TenantId, VersionId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::past::{NumberPast, PastPage, PastQuery};
+use dnc_core::policy::LineType;
 use dnc_core::query::{ShardAnswer, ShardQuery};
 use dnc_core::release::TENANT_ISOLATION;
 use dnc_core::verdict::{CallScope, Findings, Judgement, Now, Verdict, judge};
@@ -19,6 +20,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::Call;
+use super::policy::{CallPolicy, PolicyJudge};
 use crate::words;
 
 /// The details of a call's record: its verdict, the cause of one that is UNKNOWN or undetermined, and an opt-out that had been requested
@@ -47,6 +49,7 @@ pub enum Doubt {
 pub struct CallVerdict {
     judgement: Result<Judgement, Doubt>,
     pending: Option<RequestId>,
+    policy: CallPolicy,
 }
 
 /// What the cluster knows about the numbers of some calls.
@@ -110,6 +113,15 @@ impl Doubt {
 }
 
 impl CallVerdict {
+    fn doubtful(doubt: Doubt) -> Self {
+        Self { judgement: Err(doubt), pending: None, policy: CallPolicy::default() }
+    }
+
+    /// Whether the call had more consent on record than in `other`, and is otherwise as callable.
+    fn gains_consent(&self, other: &Self) -> bool {
+        matches!((&self.judgement, &other.judgement), (Ok(own), Ok(other)) if own.verdict == other.verdict && own.consent > other.consent)
+    }
+
     pub fn is_listed(&self) -> bool {
         self.judgement.as_ref().is_ok_and(|it| it.verdict == Verdict::Listed)
     }
@@ -132,7 +144,7 @@ impl CallVerdict {
             }
             Err(doubt) => Outcome::of("call").with(VERDICT, UNDETERMINED).with(CAUSE, doubt.as_str()),
         };
-        self.pending.iter().fold(outcome, |outcome, id| outcome.with(PENDING, id))
+        self.pending.iter().fold(self.policy.describe(outcome), |outcome, id| outcome.with(PENDING, id))
     }
 }
 
@@ -192,13 +204,12 @@ impl Facts {
     pub fn judge(&self, calls: &[Call]) -> Vec<Arc<CallVerdict>> {
         let at_start = self.judge_at(calls, |call| Some(call.at_ms));
         let at_end = self.judge_at(calls, |call| Some(end_of(call)).filter(|end| *end > call.at_ms));
-        let doubt = Arc::new(CallVerdict { judgement: Err(Doubt::SameSecond), pending: None });
         let combined = at_start.into_iter().zip(at_end).filter_map(|(start, end)| {
             Some(match (start?, end) {
                 // Such as a consent from a web form that is dialed within the same second.
-                (start, Some(end)) if !start.is_clear() && end.is_clear() => end,
+                (start, Some(end)) if (!start.is_clear() && end.is_clear()) || end.gains_consent(&start) => end,
                 (start, Some(end)) if start.is_clear() && !end.is_clear() && start.pending.is_none() => {
-                    Arc::clone(&doubt)
+                    Arc::new(CallVerdict { policy: start.policy.clone(), ..CallVerdict::doubtful(Doubt::SameSecond) })
                 }
                 (start, _) => start,
             })
@@ -217,8 +228,13 @@ impl Facts {
         for (epoch, times) in by_epoch {
             let mut past = catalog.past_view(self.tenant, epoch.unwrap_or(Epoch::CURRENT), &self.known.view);
             past.deleted.extend(past.view.versions().filter(|(_, version)| self.deleted.contains(version)));
+            let policies =
+                past.view.tenant(self.tenant).map(|tenant| PolicyJudge::new(&past.view, tenant, epoch.is_some()));
             for (position, at_ms) in times {
-                let verdict = self.judge_one(&calls[position], at_ms, &past, epoch.is_some());
+                let mut verdict = self.judge_one(&calls[position], at_ms, &past, epoch.is_some());
+                if let Some(policies) = &policies {
+                    verdict.policy = policies.judge(&calls[position], verdict.judgement.as_ref().ok());
+                }
                 verdicts[position] =
                     Some(Arc::clone(distinct.entry(verdict).or_insert_with_key(|it| Arc::new(it.clone()))));
             }
@@ -231,11 +247,11 @@ impl Facts {
         let Some(past) = self.numbers.get(&call.number) else {
             let doubt =
                 if self.known.catalog.level < TENANT_ISOLATION { Doubt::NotRecorded } else { Doubt::Unavailable };
-            return CallVerdict { judgement: Err(doubt), pending: None };
+            return CallVerdict::doubtful(doubt);
         };
         if past.latest_ms() > self.read_ms + MAX_SKEW_MS {
             // The change has been made, but whether before or after the call is unknown.
-            return CallVerdict { judgement: Err(Doubt::WrongClock), pending: None };
+            return CallVerdict::doubtful(Doubt::WrongClock);
         }
         let named = |name: &String| Some(name.clone()).filter(|name| !name.is_empty());
         let scope = CallScope { tenant: self.tenant, brand: named(&call.brand), campaign: named(&call.campaign) };
@@ -245,10 +261,14 @@ impl Facts {
             findings = Findings { live: findings.live, ..Findings::default() };
         }
         let mut judgement = judge(call.number, &findings, view, &scope, now);
+        if deleted.iter().any(|(id, _)| view.registry(*id).is_some_and(|it| it.kind.is_line_type())) {
+            judgement.line_type = LineType::Unknown;
+        }
         let tenant = view.tenant(self.tenant);
         let is_needed = |registry| {
             let both = view.registry(registry).zip(tenant);
-            both.is_some_and(|(it, tenant)| it.answers(tenant, call.number) || it.is_undecided_by(tenant))
+            let lists = both.filter(|(it, _)| !it.kind.is_line_type());
+            lists.is_some_and(|(it, tenant)| it.answers(tenant, call.number) || it.is_undecided_by(tenant))
         };
         let judgement = if !is_known {
             judgement.evidence.retain(|it| it.suppression.is_some());
@@ -265,7 +285,11 @@ impl Facts {
                 options.applies(&it.scope, it.origin, scope.brand.as_deref(), scope.campaign.as_deref())
             })
         };
-        CallVerdict { judgement, pending: past.pending(call.at_ms).into_iter().find(applies).map(|it| it.id) }
+        CallVerdict {
+            judgement,
+            pending: past.pending(call.at_ms).into_iter().find(applies).map(|it| it.id),
+            policy: CallPolicy::default(),
+        }
     }
 }
 

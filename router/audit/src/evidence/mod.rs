@@ -1,6 +1,7 @@
 //! The evidence for one number: its calls with their findings, the records behind them, and the proofs of those.
 
 mod page;
+mod policy;
 mod sentences;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -2,6 +2,7 @@
 
 use dnc_core::hex;
 use dnc_core::ids::RequestId;
+use dnc_core::policy::Compliance;
 use dnc_proof::merkle::sha256;
 
 use super::sentences::{Writer, basis, detail, formatted};
@@ -84,10 +85,16 @@ fn summary(dossier: &Dossier) -> String {
         0 => "The available records have no call to this number in this period.".into(),
         _ => call_counts(calls, violations, undetermined),
     }];
+    let count = |name| dossier.findings.iter().filter(|it| it.policy.warnings().any(|warning| warning == name)).count();
+    let (late, unwanted) = (count("outside_hours"), count("no_consent"));
+    lines
+        .extend((late + unwanted > 0).then(|| {
+            format!("Calls outside the calling hours: {late}. Calls without the needed consent: {unwanted}.")
+        }));
     lines.extend(dossier.omissions.iter().map(|omission| format!("Incomplete: {omission}.")));
     let class = match () {
         () if violations > 0 => "bad",
-        () if undetermined > 0 || !dossier.omissions.is_empty() => "doubt",
+        () if undetermined > 0 || late + unwanted > 0 || !dossier.omissions.is_empty() => "doubt",
         () => "",
     };
     format!("<div class=\"box {class}\">\n<h3>Summary</h3>\n{}</div>\n", paragraphs(lines))
@@ -123,6 +130,13 @@ fn call(dossier: &Dossier, finding: &Finding, writer: &Writer<'_>) -> String {
     lines.extend(finding.amendment.map(|(at_ms, id)| {
         format!("Amended on {}: an opt-out from before the call was entered after the call had been reported (record {id}).", writer.time(at_ms))
     }));
+    lines.extend(writer.policy_of_call(record, finding.at_ms, finding.policy));
+    let breaches =
+        [(finding.policy.hours, ", outside the calling hours"), (finding.policy.consent, ", without consent")];
+    let breaches: String =
+        breaches.into_iter().filter(|(it, _)| *it == Some(Compliance::Broken)).map(|(_, text)| text).collect();
+    let (class, status) =
+        (if class.is_empty() && !breaches.is_empty() { "doubt" } else { class }, format!("{status}{breaches}"));
     let mut lists = writer.lists(record);
     if let Some(check) = finding.check.and_then(|id| dossier.records.get(&id)) {
         lines.push(format!(

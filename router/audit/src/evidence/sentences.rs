@@ -47,6 +47,7 @@ pub fn basis(ground: &str) -> &'static str {
     match ground {
         "purchase" => "an established business relationship (a purchase)",
         "inquiry" => "an established business relationship (an inquiry)",
+        "express_consent" => "express consent",
         _ => "written consent",
     }
 }
@@ -188,7 +189,11 @@ impl Writer<'_> {
                     .filter(|(_, name)| !name.is_empty())
                     .map(|(kind, name)| format!(" for the {kind} {}", self.text(name)))
                     .collect();
-                format!("The number was {how}{scope}. The result was {verdict}.{}", until(words::VALID_UNTIL))
+                format!(
+                    "The number was {how}{scope}. The result was {verdict}.{}{}",
+                    until(words::VALID_UNTIL),
+                    self.policy_of_check(record)
+                )
             }
             words::SUPPRESSED => {
                 let whose = if detail(record, "origin") == "company" {
@@ -215,7 +220,9 @@ impl Writer<'_> {
                 let proof = Some(detail(record, "proof_sha256")).filter(|it| !it.is_empty());
                 let proof = proof.map_or(String::new(), |it| format!(" Its proof has the SHA-256 {it}."));
                 let (by, until) = (by("granted_by"), until("expires_at"));
-                format!("An exemption was recorded{by}: {basis}, dated {since}.{until}{proof}")
+                let brand = Some(detail(record, "limited_to_brand")).filter(|it| !it.is_empty());
+                let brand = brand.map_or(String::new(), |it| format!(" for the brand {}", self.text(it)));
+                format!("An exemption was recorded{by}: {basis}{brand}, dated {since}.{until}{proof}")
             }
             words::ENDED => format!("An exemption was revoked or otherwise ended{}.{}", by("removed_by"), why()),
             _ => "The names and notes stored with this number were erased.".into(),

@@ -65,6 +65,8 @@ pub struct CheckRecord<'a> {
     pub judgements: &'a Judgements,
     /// Whether those that are `unavailable` are asked about again, and so are no answers yet.
     pub asks_again: bool,
+    /// Whether the calls will be made later, so that the hours of the check mean nothing.
+    pub call_later: bool,
     /// The catalog revision that judged.
     pub revision: u64,
     /// When, milliseconds since 1970.

@@ -12,6 +12,7 @@ use dnc_proof::entry::Kind;
 use dnc_proof::facts::{Context, Fact};
 use dnc_proof::records::Records;
 use dnc_read::judgement::SharedJudgement;
+use dnc_read::policy::{PolicyResults, SharedConsent, SharedHours};
 use foldhash::HashMap;
 
 use super::batch::{Batch, Dropped, Part};
@@ -26,9 +27,6 @@ const MAX_FULL: usize = 64;
 const ROW: usize = 12;
 const HEAD: usize = 32;
 const TEXT: usize = 256;
-/// In place of an outcome: it has none in this batch yet, or leaves no record.
-const NEW: u32 = u32::MAX;
-const SKIPPED: u32 = u32::MAX - 1;
 
 /// All that is not sent yet.
 #[derive(Default)]
@@ -56,9 +54,9 @@ struct Checks {
     /// By their fields, one after the other.
     contexts: HashMap<Vec<u8>, u32>,
     fields: Vec<u8>,
-    judgements: Vec<Arc<SharedJudgement>>,
+    judgements: Vec<(Arc<SharedJudgement>, PolicyResults)>,
     /// By their addresses, which stay theirs as long as they are held here.
-    outcomes: HashMap<usize, u32>,
+    outcomes: HashMap<[usize; 3], u32>,
 }
 
 // === impl Queue ===
@@ -138,24 +136,22 @@ impl Filling {
     fn checks(&mut self, checked: &CheckRecord<'_>, first: usize) -> usize {
         let checks = self.checks.entry(checked.asker.tenant).or_default();
         let (distinct, before) = (checked.judgements.distinct(), checks.records.len());
-        let (mut outcomes, mut next, mut bytes) = (vec![NEW; distinct.len()], first, self.bytes);
+        let (policies, mut next, mut bytes) = (checked.judgements.policies(), first, self.bytes);
         let (mut has_head, each) = (false, checked.asked.len() > 1);
         for (number, place) in checked.numbers[first..].iter().zip(checked.judgements.places().skip(first)) {
+            let hours = policies.hours(next).filter(|_| !checked.call_later);
             next += 1;
-            if outcomes[place] == NEW {
-                let is_over = !checked.asks_again || distinct[place].verdict() != Verdict::Unknown(Cause::Unavailable);
-                outcomes[place] = if is_over { checks.outcome(&distinct[place], &mut bytes) } else { SKIPPED };
-            }
-            if outcomes[place] == SKIPPED {
+            if checked.asks_again && distinct[place].verdict() == Verdict::Unknown(Cause::Unavailable) {
                 continue;
             }
+            let outcome = checks.outcome(&distinct[place], hours, policies.consent(place), &mut bytes);
             if each || !has_head {
                 let asked = &checked.asked[if each { next - 1 } else { 0 }];
                 let context = checks.context(checked, asked, &mut bytes);
                 checks.records.begin(checked.at_ms, checked.micros, context, asked.call_id);
                 (has_head, bytes) = (true, bytes + HEAD + asked.call_id.len());
             }
-            checks.records.push(number.to_u64(), outcomes[place]);
+            checks.records.push(number.to_u64(), outcome);
             bytes += ROW;
             if bytes >= FULL {
                 break;
@@ -169,7 +165,9 @@ impl Filling {
     /// Words it and compresses it. Blocks for some milliseconds.
     pub fn into_batch(self, run: u128, is_last: bool) -> Batch {
         let checks = self.checks.into_iter().map(|(tenant, Checks { mut records, judgements, .. })| {
-            judgements.iter().for_each(|judged| _ = records.add_outcome(words::check(judged).encode()));
+            for (judged, results) in &judgements {
+                records.add_outcome(words::policy::checked(words::check(judged), results).encode());
+            }
             (Some(tenant), Kind::Checks, records)
         });
         let parts = checks.chain(self.others).filter(|(_, _, records)| !records.is_empty());
@@ -189,11 +187,25 @@ impl Filling {
 // === impl Checks ===
 
 impl Checks {
-    fn outcome(&mut self, judged: &Arc<SharedJudgement>, bytes: &mut usize) -> u32 {
-        *self.outcomes.entry(Arc::as_ptr(judged).addr()).or_insert_with(|| {
-            let judgement = judged.judgement();
-            *bytes += TEXT * (1 + judgement.evidence.len() + judgement.missing.len());
-            self.judgements.push(Arc::clone(judged));
+    #[inline]
+    fn outcome(
+        &mut self,
+        judged: &Arc<SharedJudgement>,
+        hours: Option<&SharedHours>,
+        consent: Option<&SharedConsent>,
+        bytes: &mut usize,
+    ) -> u32 {
+        let key = [
+            Arc::as_ptr(judged).addr(),
+            hours.map_or(0, |it| Arc::as_ptr(it).addr()),
+            consent.map_or(0, |it| Arc::as_ptr(it).addr()),
+        ];
+        *self.outcomes.entry(key).or_insert_with(|| {
+            let (judgement, policies) =
+                (judged.judgement(), 2 * usize::from(hours.is_some()) + usize::from(consent.is_some()));
+            *bytes += TEXT * (1 + judgement.evidence.len() + judgement.missing.len() + policies);
+            self.judgements
+                .push((Arc::clone(judged), PolicyResults { hours: hours.cloned(), consent: consent.cloned() }));
             (self.judgements.len() - 1) as u32
         })
     }

@@ -12,6 +12,7 @@ use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::policy::PolicyRecord;
 use crate::archive::name::{BlockName, RecordId};
 use crate::calls::verdict::{CAUSE, Doubt, PENDING, UNDETERMINED, VERDICT, is_opt_out};
 use crate::calls::{REPORTED_AT, REQUIRED};
@@ -67,6 +68,7 @@ pub struct Check {
     pub call_id: Hashed,
     pub names: Names,
     pub result: CheckResult,
+    pub policy: PolicyRecord,
     pub federal_list: Option<ListDay>,
 }
 
@@ -76,6 +78,8 @@ pub enum CheckResult {
     Clear(Option<u64>),
     Listed,
     Unknown,
+    /// UNKNOWN only because of an enforced policy.
+    Withheld,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -91,6 +95,7 @@ pub struct Call {
 pub struct Stored {
     pub verdict: StoredVerdict,
     pub federal_list: Option<ListDay>,
+    pub policy: PolicyRecord,
     pub reported_ms: u64,
     /// Whether an opt-out had been requested but not entered.
     pub is_after_request: bool,
@@ -265,9 +270,16 @@ impl EventReader {
                 let outcome = &outcomes[at];
                 let kind = match (name.shelf.kind, outcome.event.as_str()) {
                     (Kind::Checks, _) => {
-                        let (result, federal_list) =
-                            *results[at].get_or_insert_with(|| (CheckResult::of(outcome), self.federal_list(outcome)));
-                        EventKind::Check(Check { at_ms, call_id: Hashed::of(head.id), names, result, federal_list })
+                        let read = || (CheckResult::of(outcome), PolicyRecord::of(outcome), self.federal_list(outcome));
+                        let (result, policy, federal_list) = *results[at].get_or_insert_with(read);
+                        EventKind::Check(Check {
+                            at_ms,
+                            call_id: Hashed::of(head.id),
+                            names,
+                            result,
+                            policy,
+                            federal_list,
+                        })
                     }
                     (Kind::Calls, _) => {
                         let stored = *stored[at].get_or_insert_with(|| Stored::of(outcome, self.federal_list(outcome)));
@@ -296,6 +308,9 @@ impl CheckResult {
         match outcome.verdict.as_str() {
             "CLEAR" => CheckResult::Clear(time_of(outcome, words::VALID_UNTIL)),
             "LISTED" => CheckResult::Listed,
+            _ if [Cause::OutsideHours, Cause::NoConsent].iter().any(|it| it.as_str() == outcome.cause) => {
+                CheckResult::Withheld
+            }
             _ => CheckResult::Unknown,
         }
     }
@@ -307,6 +322,7 @@ impl Stored {
         Stored {
             verdict: StoredVerdict::of(outcome),
             federal_list,
+            policy: PolicyRecord::of(outcome),
             reported_ms: time_of(outcome, REPORTED_AT).unwrap_or(0),
             is_after_request: !outcome.detail(PENDING).is_empty(),
             missing: bits(REQUIRED.into_iter(), |field| {

@@ -2,11 +2,14 @@
 //!
 //! A check can count for a call if it was made in the 31 days before, for the call's brand and campaign or for any. The call's own
 //! check, which has its call ID, comes first; otherwise the nearest in time counts. The call is a violation unless that check was
-//! CLEAR and had not expired, and its verdict at the time of the call was CLEAR.
+//! CLEAR and had not expired, and its verdict at the time of the call was CLEAR. If the tenant enforced calling hours or consent, the
+//! call must also have complied with them.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, VecDeque};
 
+use dnc_core::failure::Invalid;
+use dnc_core::policy::Compliance;
 use dnc_core::registry::MAX_LIST_AGE_DAYS;
 use dnc_proto::v1;
 use jiff::Span;
@@ -14,6 +17,7 @@ use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
 use super::events::{Call, Check, CheckResult, Event, EventKind, Hashed, OptOut, StoredVerdict, TOLERANCE_MS};
+use super::policy::PolicyFinding;
 use crate::archive::name::RecordId;
 use crate::calls::verdict::Doubt;
 use crate::words::{self, moment};
@@ -23,6 +27,8 @@ pub const WINDOW_DAYS: u16 = 31;
 pub const WINDOW_MS: u64 = WINDOW_DAYS as u64 * 86_400_000;
 /// Two reports of a call differ by less than this if only one of them has milliseconds.
 pub const SAME_CALL_MS: u64 = 1_000;
+/// A check without the call's ID was made for that call if it is at most this much earlier.
+const FOR_CALL_MS: u64 = 3_600_000;
 /// The most checks of one number, and the most calls to it within a second, that are kept in memory.
 const MAX_RECENT: usize = 10_000;
 
@@ -35,6 +41,31 @@ pub enum ViolationKind {
     OptedOut,
     AfterRequest,
     Stale,
+    OutsideHours,
+    NoConsent,
+}
+
+/// The calls that a list has.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Selection {
+    /// Violations.
+    Violations,
+    /// Calls that cannot be determined.
+    Undetermined,
+    /// Calls with a warning about calling hours or consent.
+    PolicyWarnings,
+}
+
+impl Selection {
+    /// The selection of a request's flags.
+    pub fn of(undetermined: bool, policy_warnings: bool) -> Result<Self, Invalid> {
+        match (undetermined, policy_warnings) {
+            (false, false) => Ok(Self::Violations),
+            (true, false) => Ok(Self::Undetermined),
+            (false, true) => Ok(Self::PolicyWarnings),
+            (true, true) => Err(Invalid::new("policy_warnings", "cannot be combined with undetermined")),
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -65,6 +96,7 @@ pub struct Finding {
     /// The age at the call of the oldest federal list behind its verdict or its CLEAR check.
     pub federal_age_days: Option<i64>,
     pub opt_out: OptOutStatus,
+    pub policy: PolicyFinding,
     /// The time and record of an opt-out from before the call that was entered after the call was reported.
     pub amendment: Option<(u64, RecordId)>,
     /// A bit for each required field that the call lacks.
@@ -86,8 +118,16 @@ pub struct Matcher {
 }
 
 impl ViolationKind {
-    pub const ALL: [Self; 6] =
-        [Self::Unchecked, Self::Listed, Self::Unknown, Self::OptedOut, Self::AfterRequest, Self::Stale];
+    pub const ALL: [Self; 8] = [
+        Self::Unchecked,
+        Self::Listed,
+        Self::Unknown,
+        Self::OptedOut,
+        Self::AfterRequest,
+        Self::Stale,
+        Self::OutsideHours,
+        Self::NoConsent,
+    ];
 
     pub fn as_str(self) -> &'static str {
         match self {
@@ -97,6 +137,8 @@ impl ViolationKind {
             Self::OptedOut => "opted_out",
             Self::AfterRequest => "after_request",
             Self::Stale => "stale",
+            Self::OutsideHours => "outside_hours",
+            Self::NoConsent => "no_consent",
         }
     }
 
@@ -111,6 +153,12 @@ impl ViolationKind {
             Self::OptedOut => "the number was on the internal DNC list at the time of the call",
             Self::AfterRequest => "the consumer had asked not to be called, and the request had not been entered yet",
             Self::Stale => "a list or exemption that was relied on had expired by the time of the call",
+            Self::OutsideHours => {
+                "the calling hours, which the company enforces, did not allow it in every place where the called party may be"
+            }
+            Self::NoConsent => {
+                "the company enforces consent, and the consent on record was not enough for this kind of call"
+            }
         }
     }
 }
@@ -187,6 +235,12 @@ impl Matcher {
         let federal_age_days = federal_lists.into_iter().flatten().min().map(|list| list.age_days(call.at_ms));
         // Before the history, checks may not have been recorded either.
         let may_lack_check = || verdict == StoredVerdict::Undetermined(Doubt::BeforeHistory) || has_expired_checks();
+        let is_for_call = |it: &Check| {
+            it.at_ms + FOR_CALL_MS >= call.at_ms || (!it.call_id.is_none() && it.call_id == Hashed::of(&call.call_id))
+        };
+        let own_check = check.map(|(_, check)| check).filter(is_for_call);
+        let policy = call.stored.policy.finding(call.at_ms, own_check.map(|it| it.policy).unwrap_or_default());
+        let [enforces_hours, enforces_consent] = call.stored.policy.enforced();
         let violation = match (check.map(|(_, check)| check.result), verdict) {
             (None, _) if !may_lack_check() => Some(ViolationKind::Unchecked),
             (Some(CheckResult::Listed), _) => Some(ViolationKind::Listed),
@@ -198,6 +252,8 @@ impl Matcher {
             _ if verdict.is_stale() || federal_age_days > Some(MAX_LIST_AGE_DAYS.into()) => Some(ViolationKind::Stale),
             (Some(CheckResult::Clear(Some(expiry_ms))), _) if call.at_ms >= expiry_ms => Some(ViolationKind::Stale),
             (_, StoredVerdict::Unknown(_)) => Some(ViolationKind::Unknown),
+            _ if enforces_consent && policy.consent > Some(Compliance::Met) => Some(ViolationKind::NoConsent),
+            _ if enforces_hours && policy.hours > Some(Compliance::Met) => Some(ViolationKind::OutsideHours),
             _ => None,
         };
         let conclusion = match (violation, verdict) {
@@ -217,6 +273,7 @@ impl Matcher {
             check,
             federal_age_days,
             opt_out,
+            policy,
             amendment,
             missing,
         }
@@ -271,18 +328,23 @@ impl Matcher {
 }
 
 impl Finding {
-    /// Whether it belongs in a list of undetermined calls, or else in one of violations.
-    pub fn is_listed_among(&self, undetermined: bool) -> bool {
-        match self.conclusion {
-            Conclusion::Compliant => false,
-            Conclusion::Violation(_) => !undetermined,
-            Conclusion::Undetermined(_) => undetermined,
+    /// Whether it belongs in a list.
+    pub fn is_in(&self, selection: Selection) -> bool {
+        match selection {
+            Selection::Violations => matches!(self.conclusion, Conclusion::Violation(_)),
+            Selection::Undetermined => matches!(self.conclusion, Conclusion::Undetermined(_)),
+            Selection::PolicyWarnings => self.policy.warnings().next().is_some(),
         }
     }
 
-    /// As the API shows it.
-    pub fn shown(self) -> v1::Violation {
+    /// As the API shows it in a list.
+    pub fn shown(self, selection: Selection) -> v1::Violation {
+        let warnings = || self.policy.warnings().map(String::from).collect();
         let (kind, reasons) = match self.conclusion {
+            _ if selection == Selection::PolicyWarnings => ("policy_warning", warnings()),
+            Conclusion::Violation(kind @ (ViolationKind::OutsideHours | ViolationKind::NoConsent)) => {
+                (kind.as_str(), warnings())
+            }
             Conclusion::Violation(kind) => (kind.as_str(), self.verdict.reasons().map(String::from).collect()),
             Conclusion::Undetermined(doubt) => ("undetermined", vec![doubt.as_str().into()]),
             Conclusion::Compliant => ("", Vec::new()),
@@ -314,7 +376,14 @@ mod tests {
     const CLEAR: CheckResult = CheckResult::Clear(None);
 
     fn call(at_ms: u64, call_id: &str, verdict: StoredVerdict) -> EventKind {
-        let stored = Stored { verdict, federal_list: None, reported_ms: at_ms, is_after_request: false, missing: 0 };
+        let stored = Stored {
+            verdict,
+            federal_list: None,
+            policy: Default::default(),
+            reported_ms: at_ms,
+            is_after_request: false,
+            missing: 0,
+        };
         EventKind::Call(Box::new(Call { at_ms, call_id: call_id.into(), names: Names::of("Acme", ""), stored }))
     }
 
@@ -336,6 +405,7 @@ mod tests {
                 call_id: Hashed::of(id),
                 names: Names::of(brand, ""),
                 result,
+                policy: Default::default(),
                 federal_list: None,
             })
         });

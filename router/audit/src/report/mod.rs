@@ -5,6 +5,7 @@ mod evaluation;
 pub mod events;
 pub mod findings;
 pub mod page;
+pub mod policy;
 pub mod recording;
 mod safe_harbor;
 mod sort;
@@ -20,7 +21,7 @@ use dnc_proof::entry::{CLUSTER, Kind};
 use dnc_proto::v1;
 use tokio::time::Instant;
 
-use self::findings::Finding;
+use self::findings::Selection;
 use crate::archive::Scope;
 use crate::search::CATCH_UP;
 use crate::{Audit, Error, LONG, filter, words};
@@ -88,10 +89,11 @@ impl Audit {
         let mut omissions = evaluation.omissions.notes();
         // The records that were read reach beyond the period, and so can their gaps.
         omissions.extend(evaluation.omissions.gaps.iter().take(10).map(ToString::to_string));
-        let (tally, first_violations) = evaluation.first(violations::PAGE as usize, Default::default(), false).await?;
+        let (tally, first_violations) =
+            evaluation.first(violations::PAGE as usize, Default::default(), Selection::Violations).await?;
         let (safety, report) = (tally.safety, tally.finish());
         Ok(v1::AuditReport {
-            first_violations: first_violations.into_iter().map(Finding::shown).collect(),
+            first_violations: first_violations.into_iter().map(|it| it.shown(Selection::Violations)).collect(),
             safe_harbor: safe_harbor::of(&report, safety, counted.total_checks),
             not_assessed: safe_harbor::NOT_ASSESSED.map(String::from).into(),
             checkpoint: log.checkpoint().to_string(),

@@ -33,7 +33,17 @@ pub fn summary(audit: &v1::AuditReport) -> Vec<String> {
         )
     });
     let omissions = audit.omissions.iter().map(|omission| format!("Incomplete: {omission}."));
-    [calls, harbor].into_iter().chain(amended).chain(omissions).collect()
+    let [late, maybe_late, unwanted, maybe_unwanted] =
+        ["outside_hours", "possibly_outside_hours", "no_consent", "possibly_no_consent"]
+            .map(|name| thousands(audit.policy_warnings.get(name).copied().unwrap_or(0)));
+    let policies = (!audit.policy_warnings.is_empty()).then(|| {
+        format!(
+            "Calls outside the calling hours: {late}, and possibly {maybe_late} more. Calls without the needed consent: {unwanted}, and \
+             possibly {maybe_unwanted} more. \"Possibly\" means that the place, the line type or the kind of call is not known. \
+             To list them: dnc calls violations --policy-warnings"
+        )
+    });
+    [calls, harbor].into_iter().chain(policies).chain(amended).chain(omissions).collect()
 }
 
 /// The tables of what the records say.

@@ -26,6 +26,7 @@ pub struct Tally {
     /// By day and registry, the oldest list and its version.
     lists: BTreeMap<(Date, String), (Date, u64)>,
     conclusions: BTreeMap<Conclusion, u64>,
+    policy_warnings: BTreeMap<&'static str, u64>,
     /// The count of calls for each set of missing fields.
     calls_missing: BTreeMap<u16, u64>,
     /// The other records' missing fields, by the type of record and the field.
@@ -53,8 +54,8 @@ pub struct Safety {
 impl Tally {
     pub fn new(period: RangeInclusive<Date>, gaps: &[Gap]) -> Tally {
         let report = v1::AuditReport { gaps: gaps.iter().map(words::gap).collect(), ..v1::AuditReport::default() };
-        let (opt_outs, lists, conclusions, calls_missing, missing, safety) = Default::default();
-        Tally { period, report, opt_outs, lists, conclusions, calls_missing, missing, safety }
+        let (opt_outs, lists, conclusions, policy_warnings, calls_missing, missing, safety) = Default::default();
+        Tally { period, report, opt_outs, lists, conclusions, policy_warnings, calls_missing, missing, safety }
     }
 
     /// Counts the checks or changes of a block, if it is in the period.
@@ -133,6 +134,9 @@ impl Tally {
     pub fn count(&mut self, finding: &Finding) {
         *self.conclusions.entry(finding.conclusion).or_default() += 1;
         *self.calls_missing.entry(finding.missing).or_default() += 1;
+        for warning in finding.policy.warnings() {
+            *self.policy_warnings.entry(warning).or_default() += 1;
+        }
         self.report.amendments += u64::from(finding.amendment.is_some());
         self.opt_outs.calls_after += u64::from(finding.opt_out == OptOutStatus::InForce);
         self.opt_outs.calls_after_request += u64::from(finding.opt_out == OptOutStatus::Requested);
@@ -145,7 +149,7 @@ impl Tally {
     }
 
     pub fn finish(self) -> v1::AuditReport {
-        let Tally { mut report, opt_outs, lists, conclusions, calls_missing, missing, .. } = self;
+        let Tally { mut report, opt_outs, lists, conclusions, policy_warnings, calls_missing, missing, .. } = self;
         for (conclusion, count) in conclusions {
             report.calls += count;
             match conclusion {
@@ -171,6 +175,7 @@ impl Tally {
         report.syncs.sort_by(|one, other| one.started_at.cmp(&other.started_at));
         v1::AuditReport {
             complete: true,
+            policy_warnings: policy_warnings.into_iter().map(|(name, count)| (name.into(), count)).collect(),
             checks: report.clear + report.listed + report.unknown,
             violations: report.violations_by_kind.values().sum(),
             undetermined: report.undetermined_by_cause.values().sum(),

@@ -17,7 +17,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::evaluation::{Evaluation, RUN_LENGTH};
-use super::findings::Finding;
+use super::findings::{Finding, Selection};
 use super::sort::{Sorted, Sorter};
 use super::tally::Tally;
 use crate::archive::Scope;
@@ -51,9 +51,9 @@ type Cursor = (u64, RecordId);
 
 impl Evaluation {
     /// The totals, and the first violations or undetermined calls from a position on.
-    pub async fn first(self, count: usize, from: Cursor, undetermined: bool) -> Result<(Tally, Vec<Finding>), Error> {
+    pub async fn first(self, count: usize, from: Cursor, selection: Selection) -> Result<(Tally, Vec<Finding>), Error> {
         let keep = move |first: &mut BinaryHeap<Finding>, finding: Finding| {
-            if finding.is_listed_among(undetermined) && (finding.at_ms, finding.record) >= from {
+            if finding.is_in(selection) && (finding.at_ms, finding.record) >= from {
                 if first.len() < count {
                     first.push(finding);
                 } else if let Some(mut last) = first.peek_mut().filter(|last| finding < **last) {
@@ -80,6 +80,7 @@ impl Audit {
             limit @ 1..=MAX_PAGE => limit,
             _ => return Err(Invalid::new("limit", format!("must be 1 to {MAX_PAGE}")).into()),
         } as usize;
+        let selection = Selection::of(asked.undetermined, asked.policy_warnings)?;
         let from = if asked.cursor.is_empty() {
             (words::midnight(*days.start()), RecordId::default())
         } else {
@@ -97,11 +98,11 @@ impl Audit {
             let last = later.and_then(|(day, _)| day.yesterday().ok()).unwrap_or(*days.end());
             let evaluation = self.evaluation((&log, behind), &folder, words::day(from.0)..=last).await?;
             let omissions = evaluation.omissions.notes();
-            let (_, mut found) = evaluation.first(limit + 1, from, asked.undetermined).await?;
+            let (_, mut found) = evaluation.first(limit + 1, from, selection).await?;
             let next = found.drain(limit.min(found.len())..).next().map(|next| (next.at_ms, next.record));
             let next = next.or(later.map(|(day, _)| (words::midnight(day), RecordId::default())));
             Ok(v1::ListViolationsResponse {
-                violations: found.into_iter().map(Finding::shown).collect(),
+                violations: found.into_iter().map(|it| it.shown(selection)).collect(),
                 cursor: next.map(|(at_ms, record)| format!("{at_ms}_{record}")).unwrap_or_default(),
                 omissions,
             })
@@ -114,7 +115,7 @@ impl Audit {
         &self,
         tenant: TenantId,
         days: RangeInclusive<Date>,
-        undetermined: bool,
+        selection: Selection,
     ) -> Result<Export, Error> {
         let slot = Arc::new(self.slot(Account::Tenant(tenant))?);
         let work = async {
@@ -124,14 +125,14 @@ impl Audit {
             let (omissions, sorter) =
                 (evaluation.omissions.notes(), Sorter::new(Arc::clone(&self.spool_dir), RUN_LENGTH));
             let keep = move |all: &mut Sorter<Finding>, it: Finding| {
-                if it.is_listed_among(undetermined) { all.push(it) } else { Ok(()) }
+                if it.is_in(selection) { all.push(it) } else { Ok(()) }
             };
             Ok((omissions, evaluation.finish(sorter, keep).await?.1))
         };
         let (omissions, sorter) = self.bounded(Arc::clone(&slot), LONG, work).await?;
         let ((pieces, mut taken), audit) = (mpsc::channel(2), self.clone());
         tokio::spawn(async move {
-            if let Err(why) = audit.bounded(slot, LONG, write(sorter, &pieces)).await {
+            if let Err(why) = audit.bounded(slot, LONG, write(sorter, selection, &pieces)).await {
                 let _ = pieces.send(Err(why)).await;
             }
         });
@@ -145,21 +146,26 @@ fn cursor(text: &str, days: &RangeInclusive<Date>) -> Result<Cursor, Invalid> {
     read.ok_or_else(|| Invalid::new("cursor", "must be the cursor returned with the previous page"))
 }
 
-async fn write(sorter: Sorter<Finding>, pieces: &mpsc::Sender<Result<Vec<u8>, Error>>) -> Result<(), Error> {
+async fn write(
+    sorter: Sorter<Finding>,
+    selection: Selection,
+    pieces: &mpsc::Sender<Result<Vec<u8>, Error>>,
+) -> Result<(), Error> {
     let (mut sorted, mut piece) =
         (tokio::task::spawn_blocking(|| sorter.finish()).await??, csv_line(HEADER.into_iter()));
     while !piece.is_empty() {
         pieces.send(Ok(piece)).await.map_err(|_| Error::Stopping)?;
-        (piece, sorted) = tokio::task::spawn_blocking(move || rows(&mut sorted).map(|piece| (piece, sorted))).await??;
+        (piece, sorted) =
+            tokio::task::spawn_blocking(move || rows(&mut sorted, selection).map(|piece| (piece, sorted))).await??;
     }
     Ok(())
 }
 
 /// The next piece of the file; empty at its end.
-fn rows(sorted: &mut Sorted<Finding>) -> io::Result<Vec<u8>> {
+fn rows(sorted: &mut Sorted<Finding>, selection: Selection) -> io::Result<Vec<u8>> {
     let mut piece = csv::Writer::from_writer(Vec::new());
     while piece.get_ref().len() < PIECE
-        && let Some(it) = sorted.next()?.map(Finding::shown)
+        && let Some(it) = sorted.next()?.map(|it| it.shown(selection))
     {
         let (reasons, call_id) = (it.reasons.join(" "), harmless(&it.call_id).into_owned());
         piece.write_record([

@@ -19,6 +19,7 @@ use super::areas::Change;
 use super::delta::VersionDelta;
 use super::error::Error;
 use super::judge::LoadFacts;
+use super::line_type;
 use super::plan::Plan;
 use super::read::{Entries, Lists};
 use super::ready::{self, Expected};
@@ -183,13 +184,15 @@ impl Imports {
             ));
         }
         let (lists, add) = (read::read(files, how, progress).await?, asked.add || asked.remove);
+        line_type::check_names(registry.kind, &lists)?;
         let mut notes = Vec::new();
         let mut scope = Scope::settle(registry.kind, &asked.declaration, &lists, &mut notes)?;
         let before = registry.active_version().map(|(_, content)| &content.coverage);
         let is_dated_by_default =
             asked.declaration.list_date.is_none() && scope::is_undated(&lists, asked.declaration.today);
-        let may_be_old =
-            registry.kind.is_official() || (registry.kind == RegistryKind::Litigation && !add && is_dated_by_default);
+        let may_be_old = registry.kind.is_official()
+            || registry.kind.is_line_type()
+            || (registry.kind == RegistryKind::Litigation && !add && is_dated_by_default);
         if may_be_old && !asked.confirm_unchanged {
             notes.extend(scope.keep_dates_of_known_files(registry, &lists));
         }

@@ -17,6 +17,7 @@ mod areas;
 mod delta;
 mod error;
 mod judge;
+mod line_type;
 mod load;
 pub mod options;
 mod plan;

@@ -89,7 +89,7 @@ impl LoadRequest {
         if let Some(country) = area.filter(|area| !area.is_nanp() && reading.default_country == 1) {
             (reading.default_country, reading.national_digits) = (country.to_u16(), None);
         }
-        self.options(&reading)
+        Ok(super::line_type::options(registry.kind, self.options(&reading)?))
     }
 
     /// How the files of a registry with these settings are read.

@@ -77,7 +77,7 @@ impl Scope {
         let mut areas: BTreeMap<Area, Origin> = BTreeMap::new();
         for file in &lists.files {
             for list in &file.lists {
-                let date = dates::list_date(declaration, file, list, must_declare, notes)?;
+                let date = dates::list_date(declaration, file, list, must_declare || kind.is_line_type(), notes)?;
                 let origin = Origin::of(date, file);
                 Origin::join(&mut whole, &origin, joined_date);
                 covers_used |= list.declared.areas.is_empty();

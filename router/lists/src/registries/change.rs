@@ -39,7 +39,7 @@ impl Registries {
         given.max_age_days = given.max_age_days.or(Some(request.max_age_days).filter(|days| *days > 0));
         let usual = Settings::usual(kind, given.jurisdiction.as_deref().unwrap_or_default());
         let settings = lay_over(&usual, &given, kind)?;
-        self.check_level(&settings).await?;
+        self.check_level(kind.is_line_type() || !settings.subscription.is_empty()).await?;
         let key = given.api_key.take().filter(|key| !key.is_empty());
         if key.is_some() && !self.secrets.are_there() {
             return Err(no_secrets().into());
@@ -66,10 +66,10 @@ impl Registries {
         Ok(made)
     }
 
-    /// Rejects settings that voters of an earlier release would drop.
-    async fn check_level(&self, settings: &Settings) -> Result<(), Refusal> {
+    /// Rejects a type or settings that voters of an earlier release would not understand.
+    async fn check_level(&self, is_new: bool) -> Result<(), Refusal> {
         let needed = dnc_core::release::TENANT_ISOLATION;
-        if settings.subscription.is_empty() || self.cluster.reaches_level(needed).await {
+        if !is_new || self.cluster.reaches_level(needed).await {
             return Ok(());
         }
         Err(Refusal::LevelTooLow { now: self.cluster.known().catalog.level, needed })
@@ -99,7 +99,7 @@ impl Registries {
                 return Err(Refusal::Retired.into());
             }
             let settings = self.changed(registry, &given, request.replace)?;
-            self.check_level(&settings).await?;
+            self.check_level(!settings.subscription.is_empty()).await?;
             let edition = registry.edition;
             if request.edition > 0 && request.edition != edition && settings != registry.settings {
                 return Err(Refusal::Edited.into());

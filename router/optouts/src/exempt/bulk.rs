@@ -41,6 +41,7 @@ impl Exemptions {
         let request = request_id(&bulk.request_id)?;
         Invalid::require("source", &bulk.source, MAX_TEXT)?;
         check_count("items", bulk.items.len())?;
+        self.check_level(&bulk.items).await?;
         let read = |(position, mut grant): (usize, Grant)| {
             if !grant.request_id.is_empty() {
                 return Err(Invalid::new("request_id", "must not be set on an item; set it on the bulk request"));

@@ -23,6 +23,7 @@ use dnc_core::log_key::LogKey;
 use dnc_core::number::PhoneNumber;
 use dnc_core::query::{ShardAnswer, ShardQuery};
 use dnc_core::release::TENANT_ISOLATION;
+use dnc_core::scope_name;
 use dnc_core::suppression::{self, MAX_TEXT};
 use dnc_proto::v1;
 pub use dnc_proto::v1::{GrantExemptionRequest as Grant, RevokeExemptionRequest as Revocation};
@@ -146,6 +147,10 @@ fn read(mut grant: Grant, id: RequestId, tenant: TenantId) -> Result<(PhoneNumbe
         return Err(Invalid::new("since", why));
     }
     Invalid::require("granted_by", &grant.granted_by, MAX_ID_BYTES)?;
+    grant.brand = grant.brand.trim().into();
+    if !grant.brand.is_empty() && scope_name::key(&grant.brand).is_none() {
+        return Err(Invalid::new("brand", "is a placeholder: name the brand, or leave it empty for all brands"));
+    }
     grant.proof_sha256.make_ascii_lowercase();
     let now_ms = clock::now_ms();
     let exemption = Exemption {
@@ -241,6 +246,7 @@ impl Exemptions {
     async fn try_grant(&self, tenant: TenantId, grant: Grant) -> Result<v1::Exemption, Error> {
         let deadline = Instant::now() + self.limit;
         let request = request_id(&grant.request_id)?;
+        self.check_level([&grant]).await?;
         let (may_be_repeated, force) = (!grant.request_id.is_empty(), grant.force);
         let (number, exemption) = read(grant, request, tenant)?;
         let shard = self.shard(number)?;
@@ -257,6 +263,19 @@ impl Exemptions {
             }
         }
         Ok(shown(number, Exemption { id, ..exemption }, None))
+    }
+
+    /// Nodes of an earlier release cannot store express consent, and would apply a brand's exemption to every brand.
+    async fn check_level(&self, grants: impl IntoIterator<Item = &Grant>) -> Result<(), Invalid> {
+        let is_new = |grant: &Grant| !grant.brand.is_empty() || grant.ground == Ground::ExpressConsent.as_str();
+        let has_new = grants.into_iter().any(is_new);
+        if !has_new || self.cluster.reaches_level(TENANT_ISOLATION).await {
+            return Ok(());
+        }
+        let why = format!(
+            "a brand or express consent needs feature level {TENANT_ISOLATION}; `dnc cluster upgrade` shows the remaining steps"
+        );
+        Err(Invalid::new("ground", why))
     }
 
     async fn try_revoke(&self, tenant: TenantId, revocation: Revocation) -> Result<Revoked, Error> {

@@ -97,6 +97,8 @@ pub fn of(names: &[String], asked: &ReadOptions) -> Result<Vec<Column>> {
     if let Some(at) = (0..names.len()).find(|at| is_twice(*at)) {
         bail!("column {:?} appears twice", names[at]);
     }
+    let brands = plain_names.iter().filter(|name| ["brand", "seller"].contains(&name.as_str()) && !is_ignored(name));
+    ensure!(brands.count() <= 1, "the file has both a brand and a seller column; skip one with --ignore-column");
     let (has_since, bases) =
         (count(|column| matches!(column, Column::Since)) > 0, count(|column| matches!(column, Column::Basis)));
     ensure!(bases <= 1, "the file has both a basis and a ground column; delete one");
@@ -122,7 +124,8 @@ impl Column {
         Some(match without(&["last", "latest", "mostrecent"]) {
             "purchasedate" | "orderdate" => Self::Day(Ground::Purchase),
             "inquirydate" => Self::Day(Ground::Inquiry),
-            "consentdate" => Self::Day(Ground::Consent),
+            "consentdate" | "writtenconsentdate" => Self::Day(Ground::Consent),
+            "expressconsentdate" => Self::Day(Ground::ExpressConsent),
             _ => match name {
                 "" => Self::Nameless,
                 "since" => Self::Since,
@@ -133,6 +136,7 @@ impl Column {
                 "consumername" => Self::Field(|one| &mut one.consumer_name),
                 "consentpurpose" | "goods" => Self::Field(|one| &mut one.purpose),
                 "consentrequest" => Self::Field(|one| &mut one.consent_request),
+                "brand" | "seller" => Self::Field(|one| &mut one.brand),
                 "notes" => Self::Field(|one| &mut one.notes),
                 "grantedby" => Self::Field(|one| &mut one.granted_by),
                 "source" => Self::Field(|one| &mut one.source),
@@ -149,6 +153,7 @@ impl Column {
             Self::Day(Ground::Purchase) => "purchase date",
             Self::Day(Ground::Inquiry) => "inquiry date",
             Self::Day(Ground::Consent) => "consent date",
+            Self::Day(Ground::ExpressConsent) => "express consent date",
             Self::Since => "date",
             Self::Basis => "basis",
             Self::Field(_) => "stored",

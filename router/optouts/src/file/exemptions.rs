@@ -210,7 +210,7 @@ fn exemptions(
                 one.phone_number = layout.number(cell).ok_or("not a valid number of the default country")?
             }
             Column::Since => original(cell).clone_into(&mut one.since),
-            Column::Basis => one.ground = cell.to_lowercase(),
+            Column::Basis => one.ground = cell.to_lowercase().replace([' ', '-'], "_"),
             Column::Field(field) => original(cell).clone_into(field(&mut one)),
             Column::Day(ground) => days.push((ground.as_str().to_owned(), cell.clone())),
             Column::Ignored => {}
@@ -278,8 +278,12 @@ impl Layout {
 
 impl Row {
     /// Of one of these the cluster keeps one exemption.
-    fn about(&self) -> (PhoneNumber, Ground, &str) {
-        (self.number, self.ground, self.field(|said| &said.source))
+    fn about(&self) -> (PhoneNumber, Ground, &str, &str) {
+        (self.number, self.ground, self.field(|said| &said.source), self.brand())
+    }
+
+    pub(super) fn brand(&self) -> &str {
+        self.field(|said| &said.brand).trim()
     }
 
     /// What the row says in a field; nothing if it is as usual.

@@ -21,8 +21,10 @@ const BATCH: usize = 5_000;
 /// Sources that are named.
 const NAMED: usize = 5;
 
-/// The day that a file says for a number and a ground.
-type Days = HashMap<(PhoneNumber, Ground), Date>;
+/// A number, a basis and a brand: a source has one exemption for each.
+type Key = (PhoneNumber, Ground, Box<str>);
+/// The date that a file has for each.
+type Days = HashMap<Key, Date>;
 
 /// A tenant's exemptions, reached through a client or inside a router.
 pub trait ExemptionStore: Sync {
@@ -56,7 +58,7 @@ pub struct LeftOut {
     standing: u64,
     named: u64,
     /// What stands as the file says it, or for an earlier day.
-    known: HashSet<(PhoneNumber, Ground)>,
+    known: HashSet<Key>,
     ending: Vec<NamedExemption>,
     /// Those of `ending` that the file names with an earlier day or on an unreadable line, by id. A later file may restore them.
     corrected: HashSet<String>,
@@ -69,7 +71,7 @@ pub async fn left_out(
     rows: &[Row],
     unreadable: &BTreeSet<PhoneNumber>,
 ) -> Result<LeftOut> {
-    let days: Days = rows.iter().map(|row| ((row.number, row.ground), row.since)).collect();
+    let days: Days = rows.iter().map(|row| ((row.number, row.ground, row.brand().into()), row.since)).collect();
     let mut left_out = LeftOut { named: days.len() as u64, ..LeftOut::default() };
     let question = SearchExemptionsRequest { source: source.into(), limit: PAGE, ..Default::default() };
     let page = |found: Vec<Exemption>| {
@@ -105,7 +107,11 @@ async fn other_sources(store: &impl ExemptionStore, source: &str) -> Result<Opti
 impl LeftOut {
     fn note(&mut self, one: Exemption, days: &Days) -> Result<()> {
         let unread = || "cannot parse an exemption that the router returned";
-        let known = (one.phone_number.parse().with_context(unread)?, one.ground.parse().with_context(unread)?);
+        let known = (
+            one.phone_number.parse().with_context(unread)?,
+            one.ground.parse().with_context(unread)?,
+            one.brand.as_str().into(),
+        );
         let since: Date = one.since.parse().with_context(unread)?;
         self.standing += 1;
         // The cluster puts a later day in the place of an earlier one, and not the other way round.
@@ -205,7 +211,7 @@ mod tests {
     fn a_file_that_lacks_a_tenth_or_names_twice_as_many_is_doubted() {
         for (numbers, ending, is_doubted) in [(0..20, 0, false), (0..19, 1, false), (0..18, 2, true), (0..40, 0, true)]
         {
-            let days: Days = numbers.map(|i| ((number(i), Ground::Purchase), date(2026, 5, 1))).collect();
+            let days: Days = numbers.map(|i| ((number(i), Ground::Purchase, "".into()), date(2026, 5, 1))).collect();
             let mut left_out = LeftOut { named: days.len() as u64, ..LeftOut::default() };
             for i in 0..20 {
                 left_out.note(standing(i, "2026-05-01"), &days).unwrap();
@@ -216,7 +222,7 @@ mod tests {
 
     #[test]
     fn what_stands_for_a_later_day_than_the_file_says_ends() {
-        let days = Days::from([((number(1), Ground::Purchase), date(2026, 5, 1))]);
+        let days = Days::from([((number(1), Ground::Purchase, "".into()), date(2026, 5, 1))]);
         for (since, ending) in [("2026-04-30", 0), ("2026-05-01", 0), ("2026-05-02", 1)] {
             let mut left_out = LeftOut::default();
             left_out.note(standing(1, since), &days).unwrap();

@@ -13,7 +13,7 @@ const MAX_METADATA: usize = 4_096;
 /// Most bytes of a text.
 fn limit(field: &str) -> usize {
     match field {
-        "added_by" | "granted_by" => MAX_ID_BYTES,
+        "added_by" | "granted_by" | "brand" => MAX_ID_BYTES,
         _ => MAX_TEXT,
     }
 }

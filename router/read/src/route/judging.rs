@@ -11,13 +11,14 @@ use std::sync::Arc;
 use dnc_core::bits::{CHUNK, ones};
 use dnc_core::ids::TenantId;
 use dnc_core::number::PhoneNumber;
-use dnc_core::verdict::{CallScope, Cause, Judgement, Now, Verdict, judge};
+use dnc_core::verdict::{CallScope, Judgement, Now, Verdict, judge};
 
 pub use self::cache::JudgementCache;
 use self::cache::{CacheEntries, CacheKey, CacheReader, NO_ENTRY};
 use super::listed::Held;
 use super::shard_read::{Found, ShardRead};
 use crate::judgement::SharedJudgement;
+use crate::policy::{PolicyColumns, PolicyKind, PolicyResults};
 
 /// Lists that a key tells apart: those that come first in the view.
 const MAX_LISTS: usize = 64;
@@ -28,6 +29,7 @@ pub struct Judgements {
     distinct: Vec<Arc<SharedJudgement>>,
     /// For each number its place among these.
     of: Vec<u32>,
+    policies: PolicyColumns,
 }
 
 /// A number that the cache cannot judge, or cannot yet.
@@ -77,7 +79,7 @@ pub fn judge_all(
         let unavailable = judging.place(Judgement::unavailable());
         of.iter_mut().filter(|place| **place == NO_ENTRY).for_each(|place| *place = unavailable);
     }
-    Judgements { distinct: judging.distinct, of }
+    Judgements { distinct: judging.distinct, of, ..Judgements::default() }
 }
 
 // === impl Judgements ===
@@ -85,7 +87,7 @@ pub fn judge_all(
 impl Judgements {
     /// One judgement for so many numbers.
     pub fn all(judgement: Judgement, numbers: usize) -> Judgements {
-        Judgements { distinct: vec![Arc::new(judgement.into())], of: vec![0; numbers] }
+        Judgements { distinct: vec![Arc::new(judgement.into())], of: vec![0; numbers], ..Judgements::default() }
     }
 
     /// How many numbers were judged.
@@ -124,22 +126,43 @@ impl Judgements {
         self.of = indices.iter().map(|index| self.of[*index]).collect();
     }
 
-    /// Turns CLEAR into UNKNOWN at each position for which `objection` names a cause. The evidence stays, and no other verdict changes.
-    pub fn withhold(&mut self, mut objection: impl FnMut(usize) -> Option<Cause>) {
-        let mut replacements = foldhash::HashMap::default();
-        for (at, place) in self.of.iter_mut().enumerate() {
-            let clear = *place as usize;
-            if self.distinct[clear].verdict() == Verdict::Clear
-                && let Some(cause) = objection(at)
-            {
-                *place = *replacements.entry((clear, cause.as_str())).or_insert_with(|| {
-                    let verdict = Verdict::Unknown(cause);
-                    let unknown =
-                        Judgement { verdict, valid_until_ms: None, ..self.distinct[clear].judgement().clone() };
-                    append(&mut self.distinct, Arc::new(unknown.into()))
-                });
+    /// The calling hours of each number, and the consent result of each of [`Judgements::distinct`].
+    pub fn policies(&self) -> &PolicyColumns {
+        &self.policies
+    }
+
+    /// The calling hours and consent of a number.
+    #[inline]
+    pub fn policy(&self, at: usize) -> PolicyResults {
+        let consent = self.place(at).and_then(|place| self.policies.consent(place));
+        PolicyResults { hours: self.policies.hours(at).cloned(), consent: consent.cloned() }
+    }
+
+    /// Attaches policy results, and turns CLEAR into UNKNOWN where an enforced one forbids the call. No other verdict changes.
+    pub fn apply(&mut self, mut policies: PolicyColumns) {
+        for (judged, consent) in self.distinct.iter_mut().zip(&policies.consents) {
+            if judged.verdict() == Verdict::Clear && consent.as_ref().is_some_and(|consent| consent.blocks()) {
+                *judged = Arc::clone(judged.withheld(PolicyKind::Consent));
             }
         }
+        let blocks: Vec<bool> = policies.hours.iter().map(|hours| hours.blocks()).collect();
+        if blocks.contains(&true) {
+            // For each judgement: its place, and its place outside the hours.
+            let mut places: Vec<[u32; 2]> = (0..).take(self.distinct.len()).map(|place| [place, NO_ENTRY]).collect();
+            for (place, hours) in self.of.iter_mut().zip(&policies.hours_index) {
+                let before = *place as usize;
+                let after = &mut places[before][usize::from(blocks[*hours as usize])];
+                if *after == NO_ENTRY && self.distinct[before].verdict() == Verdict::Clear {
+                    let unknown = Arc::clone(self.distinct[before].withheld(PolicyKind::Hours));
+                    policies.consents.extend(policies.consents.get(before).cloned());
+                    *after = append(&mut self.distinct, unknown);
+                } else if *after == NO_ENTRY {
+                    *after = *place;
+                }
+                *place = *after;
+            }
+        }
+        self.policies = policies;
     }
 }
 
@@ -148,7 +171,7 @@ impl FromIterator<Judgement> for Judgements {
         let distinct: Vec<_> =
             judgements.into_iter().map(|judgement| Arc::new(SharedJudgement::from(judgement))).collect();
         let of = (0..).take(distinct.len()).collect();
-        Judgements { distinct, of }
+        Judgements { distinct, of, ..Judgements::default() }
     }
 }
 

@@ -10,6 +10,7 @@ use dnc_pipeline::{BulkResult, CallDetails, Rejection, Ticket};
 use dnc_proto::v1;
 use dnc_read::answer::{self, Answer};
 use dnc_read::judgement::SharedJudgement;
+use dnc_read::policy::{PolicyMessage, SharedResult};
 use foldhash::fast::FixedState;
 
 use super::check::too_long;
@@ -31,8 +32,10 @@ struct Table<T> {
 
 /// `BulkCheck`.
 pub async fn check(ticket: &Ticket, request: v1::BulkCheckRequest) -> Result<v1::BulkCheckResponse, Rejection> {
-    let v1::BulkCheckRequest { items, call_id, checked_by, brand, campaign, shared_evidence } = request;
-    let context = ticket.context(CallDetails { call_id, checked_by, brand, campaign })?;
+    let v1::BulkCheckRequest { items, call_id, checked_by, brand, campaign, shared_evidence, options, call_later } =
+        request;
+    let context =
+        ticket.context(CallDetails { call_id, checked_by, brand, campaign, options, call_later, with_hours: false })?;
     let result = context.check_bulk("items", items.iter().map(|item| item.phone_number.as_str())).await?;
     Ok(response(items, result, shared_evidence))
 }
@@ -50,13 +53,21 @@ fn response(items: Vec<v1::BulkItem>, judged: BulkResult, is_shared: bool) -> v1
     let malformed = |text: &str, error, correlation_id| {
         answer::malformed(text, error, correlation_id, judged.revision, judged.checked_at)
     };
+    let (mut hours, mut consents) = Default::default();
     for (item, judged) in items.into_iter().zip(judged.items) {
         let result = match judged {
             _ if item.correlation_id.len() > MAX_ID_BYTES => malformed(&item.phone_number, too_long(), String::new()),
-            Ok(answer) => match &shared {
-                Some(shared) => answer.worded(item.correlation_id, shared.judged[&Arc::as_ptr(&answer.judged)].clone()),
-                None => answer.into_message(item.correlation_id),
-            },
+            Ok(answer) => {
+                let judged = match &shared {
+                    Some(shared) => shared.judged[&Arc::as_ptr(&answer.judged)].clone(),
+                    None => answer::shared(&answer.judged),
+                };
+                // Always by index: in each result, they would push responses past the size that existing clients accept.
+                let shared_hours = answer.policy.hours.as_ref().map(|it| index_of(it, &mut hours, &mut response.hours));
+                let shared_consent =
+                    answer.policy.consent.as_ref().map(|it| index_of(it, &mut consents, &mut response.consents));
+                answer.worded(item.correlation_id, v1::CheckResponse { shared_hours, shared_consent, ..judged })
+            }
             Err(error) => malformed(&item.phone_number, answer::invalid_number(error), item.correlation_id),
         };
         response.total_on_list += u32::from(!result.may_call);
@@ -69,6 +80,17 @@ fn response(items: Vec<v1::BulkItem>, judged: BulkResult, is_shared: bool) -> v1
     }
     response
 }
+
+/// The index of a policy result among `all`. `known` keeps each one alive, so that its address identifies it.
+fn index_of<M: PolicyMessage + Clone>(result: &Arc<SharedResult<M>>, known: &mut Indexes<M>, all: &mut Vec<M>) -> u32 {
+    let add = || {
+        all.push(result.message().clone());
+        ((all.len() - 1) as u32, Arc::clone(result))
+    };
+    known.entry(Arc::as_ptr(result)).or_insert_with(add).0
+}
+
+type Indexes<M> = HashMap<*const SharedResult<M>, (u32, Arc<SharedResult<M>>), FixedState>;
 
 // === impl Shared ===
 
@@ -188,7 +210,13 @@ mod tests {
             let number = PhoneNumber::from_u64(12_015_000_000 + at as u64).expect("a number");
             let judged = kind(at).map(|judgement| Arc::new(SharedJudgement::from(judgement)));
             items.push(v1::BulkItem { phone_number: "x".repeat(99), correlation_id: format!("{at:0MAX_ID_BYTES$}") });
-            answers.push(judged.map(|judged| Answer { number, judged, revision, checked_at }));
+            answers.push(judged.map(|judged| Answer {
+                number,
+                judged,
+                revision,
+                checked_at,
+                policy: Default::default(),
+            }));
         }
         response(items, BulkResult { revision, checked_at, items: answers }, is_shared)
     }

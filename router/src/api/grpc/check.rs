@@ -48,8 +48,9 @@ pub async fn gate(ticket: &Ticket, request: v1::CheckRequest) -> Result<(GateDec
 
 /// The context, the number and the correlation id.
 fn parse(ticket: &Ticket, request: v1::CheckRequest) -> Result<(RequestContext, PhoneNumber, String), Rejection> {
-    let v1::CheckRequest { phone_number, correlation_id, call_id, checked_by, brand, campaign } = request;
-    let context = ticket.context(CallDetails { call_id, checked_by, brand, campaign })?;
+    let v1::CheckRequest { phone_number, correlation_id, call_id, checked_by, brand, campaign, options } = request;
+    let context =
+        ticket.context(CallDetails { call_id, checked_by, brand, campaign, options, ..CallDetails::default() })?;
     Invalid::limit("correlation_id", &correlation_id, MAX_ID_BYTES)?;
     let number = PhoneNumber::parse(&phone_number)
         .map_err(|error| Invalid::new("phone_number", answer::invalid_number(error).message))?;

@@ -9,8 +9,10 @@ use dnc_read::answer;
 
 /// `PackedCheck`.
 pub async fn check(ticket: &Ticket, request: v1::PackedCheckRequest) -> Result<v1::PackedCheckResponse, Rejection> {
-    let v1::PackedCheckRequest { numbers, call_id, checked_by, brand, campaign } = request;
-    let context = ticket.context(CallDetails { call_id, checked_by, brand, campaign })?;
+    let v1::PackedCheckRequest { numbers, call_id, checked_by, brand, campaign, options, call_later, with_hours } =
+        request;
+    let context =
+        ticket.context(CallDetails { call_id, checked_by, brand, campaign, options, call_later, with_hours })?;
     Ok(response(&context, numbers.len(), &context.check_packed("numbers", &numbers).await?))
 }
 
@@ -27,6 +29,14 @@ pub fn response(context: &RequestContext, numbers: usize, judged: &PackedResult)
         checked_at: Some(answer::moment(judged.checked_at)),
         ..v1::PackedCheckResponse::default()
     };
+    if context.with_hours() {
+        let policies = judged.judgements.policies();
+        response.hours = policies.hours.iter().map(|hours| hours.message().clone()).collect();
+        let (mut indexes, mut errors) =
+            (policies.hours_index.iter(), judged.errors.iter().map(|(at, _)| *at).peekable());
+        let index = |at| if errors.next_if_eq(&at).is_some() { Some(0) } else { indexes.next().copied() };
+        response.hours_index = (0..numbers).map_while(index).collect();
+    }
     // Where one verdict has several answers, each number names its own.
     let by_verdict: HashMap<u8, usize> = verdicts.iter().copied().zip(0..).collect();
     let named = by_verdict.len() < distinct.len();
@@ -93,6 +103,8 @@ mod tests {
             revision: 0,
             checked_at: None,
             correlation_id: String::new(),
+            shared_hours: None,
+            shared_consent: None,
             ..response.clone()
         }
     }

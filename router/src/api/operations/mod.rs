@@ -6,6 +6,7 @@
 mod audit;
 mod cluster;
 mod optouts;
+mod policies;
 mod registries;
 mod reports;
 mod settings;

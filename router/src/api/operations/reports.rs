@@ -37,7 +37,14 @@ impl Call {
 
     pub async fn violations_file(&self, tenant: TenantId, request: v1::ExportViolationsRequest) -> Result<Export> {
         let period = Period::parse(&request.start_date, &request.end_date)?;
-        Ok(self.audit.export_violations(tenant, period.first()..=period.last(), request.undetermined).await?)
+        Ok(self
+            .audit
+            .export_violations(
+                tenant,
+                period.first()..=period.last(),
+                dnc_audit::Selection::of(request.undetermined, request.policy_warnings)?,
+            )
+            .await?)
     }
 
     pub async fn get_stats(&self, tenant: TenantId, request: v1::StatsRequest) -> Result<v1::Stats> {

@@ -94,7 +94,13 @@ mod tests {
             (0..20).map(|at| if at % 5 == 4 { format!("no \"{at}\"") } else { format!("20155501{at:02}") }).collect();
         let item = |(at, text): (usize, &String)| match at % 5 {
             4 => Err(NumberError::Letter),
-            _ => Ok(Answer { number: number(text), judged: Arc::clone(&judgements[at % 3]), revision, checked_at }),
+            _ => Ok(Answer {
+                number: number(text),
+                judged: Arc::clone(&judgements[at % 3]),
+                revision,
+                checked_at,
+                policy: Default::default(),
+            }),
         };
         let judged = BulkResult { revision, checked_at, items: texts.iter().enumerate().map(item).collect() };
         let answers: Vec<_> = judged

@@ -35,9 +35,10 @@ pub const DOCUMENT: &str = "/api/v1/openapi.json";
 pub const PAGE: &str = "/api/v1/docs";
 
 /// What operations are sorted by, and what each is about.
-pub const TAGS: [(&str, &str); 14] = [
+pub const TAGS: [(&str, &str); 15] = [
     ("check", "Check phone numbers against the Do Not Call (DNC) lists."),
     ("gate", "Allow or deny each call, and roll out the enforcement of registries gradually."),
+    ("policy", "Calling hours and consent."),
     ("suppression", "Opt-outs: the internal DNC list."),
     ("rule", "Patterns that block every matching number."),
     (

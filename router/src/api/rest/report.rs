@@ -86,6 +86,7 @@ pub async fn compliance(call: Call, Params(params): Params<ComplianceParams>) ->
         ("start_date" = String, Query, format = Date, description = "The first day of the period (UTC)."),
         ("end_date" = String, Query, format = Date, description = "The last day of the period. A period can have at most 400 days."),
         ("undetermined" = Option<bool>, Query, nullable = false, description = "Exports the calls that cannot be determined, instead of the violations."),
+        ("policy_warnings" = Option<bool>, Query, nullable = false, description = "Exports the calls that were or may have been outside calling hours or without consent, instead of the violations."),
         TenantHeader
     ),
     responses(

@@ -59,6 +59,18 @@ pub struct ScrubParams {
     /// The campaign that the calls belong to. Opt-outs that are limited to another campaign do not apply.
     #[param(required = false, max_length = 128)]
     campaign: String,
+    /// `voice` or `text`, for the consent policy.
+    #[param(required = false, pattern = "^(voice|text)?$")]
+    channel: String,
+    /// `marketing` or `informational`.
+    #[param(required = false, pattern = "^(marketing|informational)?$")]
+    purpose: String,
+    /// `manual`, `autodialer`, `prerecorded` or `ai_voice`.
+    #[param(required = false, pattern = "^(manual|autodialer|prerecorded|ai_voice)?$")]
+    technology: String,
+    /// Adds columns with the time zones and the weekly calling window of each phone column.
+    #[param(required = false)]
+    with_hours: bool,
     /// Checks nothing, and returns how the file would be read.
     #[param(required = false)]
     dry_run: bool,
@@ -89,7 +101,7 @@ pub async fn scrub(
     body: Body,
 ) -> Result<Response, Problem> {
     let ScrubParams { file_name, csv_column, default_country, blank_blocked, annotate, verbatim, .. } = params;
-    let ScrubParams { checked_by, brand, campaign, dry_run, .. } = params;
+    let ScrubParams { checked_by, brand, campaign, channel, purpose, technology, with_hours, dry_run, .. } = params;
     let header = v1::ScrubHeader {
         file_name,
         csv_column,
@@ -100,6 +112,8 @@ pub async fn scrub(
         checked_by,
         brand,
         campaign,
+        options: Some(v1::CallOptions { channel, purpose, technology, ..v1::CallOptions::default() }),
+        with_hours,
     };
     let chunks = super::uploads::chunks(&headers, body)?;
     let upload = Upload::receive(&call, header, chunks).await.map_err(parameter_problem)?;

@@ -4,6 +4,7 @@ use std::future::Future;
 
 use dnc_audit::AuditIds;
 use dnc_core::failure::MAX_ID_BYTES;
+use dnc_core::policy::CallOptions;
 use dnc_pipeline::{CallDetails, Rejection, RequestContext, Ticket};
 use dnc_proto::{Preparing, v1};
 use dnc_read::answer::{self, WRITTEN};
@@ -14,11 +15,11 @@ use prost::Message;
 use super::requests::Request;
 use crate::api::grpc::check::too_long;
 
-/// Cuts a batch where the brand or campaign changes; on most streams nowhere.
+/// Cuts a batch where the brand, the campaign or the kind of call changes; on most streams nowhere.
 pub(super) fn by_call(batch: Vec<Request>) -> Vec<Vec<Request>> {
     let is_of = |a: &Request, b: &Request| {
         let same = |of: fn(&v1::CheckRequest) -> &String| same(a.text(of), b.text(of));
-        same(|r| &r.brand) && same(|r| &r.campaign)
+        same(|r| &r.brand) && same(|r| &r.campaign) && options(a).profile == options(b).profile
     };
     if batch.windows(2).all(|two| is_of(&two[0], &two[1])) {
         return if batch.is_empty() { Vec::new() } else { vec![batch] };
@@ -31,6 +32,11 @@ pub(super) fn by_call(batch: Vec<Request>) -> Vec<Vec<Request>> {
         }
     }
     cut
+}
+
+/// A request with invalid options is checked without them, and gets an error.
+fn options(request: &Request) -> CallOptions {
+    request.options().unwrap_or_default()
 }
 
 /// Whether two texts are the same. Most are empty; to compare such byte by byte touches the address that an empty text does not
@@ -51,16 +57,24 @@ pub(super) fn judge(
     };
     let (call_id, checked_by) = (shared(|r| &r.call_id), shared(|r| &r.checked_by));
     let are_alike = call_id.is_some() && checked_by.is_some();
+    let [channel, purpose, technology] =
+        batch.first().map(options).unwrap_or_default().profile.names().map(String::from);
     let context = ticket.context(CallDetails {
         call_id: call_id.unwrap_or_default(),
         checked_by: checked_by.unwrap_or_default(),
         brand: shared(|r| &r.brand).unwrap_or_default(),
         campaign: shared(|r| &r.campaign).unwrap_or_default(),
+        options: Some(v1::CallOptions { channel, purpose, technology, ..v1::CallOptions::default() }),
+        ..CallDetails::default()
     });
     async move {
         let context = context?;
         let ids = if are_alike { Vec::new() } else { each_asked(&context, &batch) };
-        let judged = context.check_streamed(batch.iter().map(|request| request.number).collect(), &ids).await?;
+        let addresses = batch.iter().filter(|request| request.number.is_ok()).map(|request| options(request).address);
+        let addresses: Vec<_> =
+            if addresses.clone().all(|it| it.is_empty()) { Vec::new() } else { addresses.collect() };
+        let judged =
+            context.check_streamed(batch.iter().map(|request| request.number).collect(), &ids, &addresses).await?;
         let together = Preparing::new(judged.revision, answer::moment(judged.checked_at));
         let mut answers = Vec::with_capacity(batch.len() * (PREFIX + WRITTEN));
         for (request, item) in batch.iter().zip(&judged.items) {
@@ -96,8 +110,11 @@ fn each_asked<'a>(context: &'a RequestContext, batch: &'a [Request]) -> Vec<Audi
     batch.iter().filter(|request| request.number.is_ok()).map(asked).collect()
 }
 
-/// The error of a request whose call id or caller is too long.
+/// The error of a request with invalid options, or with a field that is too long.
 fn over_limit(request: &Request) -> Option<v1::ItemError> {
+    if let Err(why) = request.options() {
+        return Some(v1::ItemError { code: "invalid_option".into(), message: why.to_string() });
+    }
     let texts = [
         ("call_id", request.text(|r| &r.call_id)),
         ("checked_by", request.text(|r| &r.checked_by)),

@@ -7,7 +7,9 @@ use std::error::Error;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
+use dnc_core::failure::Invalid;
 use dnc_core::number::{NumberError, PhoneNumber};
+use dnc_core::policy::CallOptions;
 use dnc_proto::v1;
 use dnc_shortcut::framing::{self, BadMessage, PREFIX};
 use futures::Stream;
@@ -29,6 +31,7 @@ const MAX_KEPT: usize = 1_024;
 pub(super) struct Request {
     /// The number that is asked about.
     pub number: Result<PhoneNumber, NumberError>,
+    options: Option<Box<Result<CallOptions, Invalid>>>,
     /// All that was sent, if that is more than a number.
     message: Option<Box<v1::CheckRequest>>,
 }
@@ -46,9 +49,15 @@ impl Request {
     /// Reads a message.
     fn read(message: &[u8]) -> Result<Self, BadMessage> {
         if let Some(number) = only_number(message) {
-            return Ok(Self { number: Ok(number), message: None });
+            return Ok(Self { number: Ok(number), options: None, message: None });
         }
         v1::CheckRequest::decode(message).map(Self::from).map_err(|_| BadMessage::Malformed)
+    }
+
+    /// The options that came with the number.
+    #[inline]
+    pub fn options(&self) -> Result<CallOptions, &Invalid> {
+        self.options.as_deref().map_or(Ok(CallOptions::default()), |options| options.as_ref().copied())
     }
 
     /// One of the texts that came with the number.
@@ -61,9 +70,11 @@ impl Request {
 impl From<v1::CheckRequest> for Request {
     fn from(mut message: v1::CheckRequest) -> Self {
         let number = PhoneNumber::parse(&message.phone_number);
-        let v1::CheckRequest { phone_number, correlation_id, call_id, checked_by, brand, campaign } = &mut message;
+        let v1::CheckRequest { phone_number, correlation_id, call_id, checked_by, brand, campaign, options } =
+            &mut message;
         [phone_number, correlation_id, call_id, checked_by, brand, campaign].into_iter().for_each(shorten);
-        Self { number, message: Some(Box::new(message)) }
+        let options = options.take().map(|options| Box::new(dnc_read::policy::options(&options)));
+        Self { number, options, message: Some(Box::new(message)) }
     }
 }
 
@@ -201,7 +212,7 @@ mod tests {
             let numbers: Vec<_> = read.iter().map(|request| request.number).collect();
             let expected: Vec<_> = sent.iter().map(|request| PhoneNumber::parse(&request.phone_number)).collect();
             assert_eq!(numbers, expected, "{piece}");
-            assert_eq!(read[0], Request { number: Ok(number("2015550100")), message: None });
+            assert_eq!(read[0], Request { number: Ok(number("2015550100")), options: None, message: None });
             assert_eq!(read[2].text(|message| &message.correlation_id), "c");
             assert_eq!(read[3].text(|message| &message.phone_number), "nonsense");
             assert_eq!(read[4].text(|message| &message.phone_number), &long[..MAX_KEPT]);

@@ -1,0 +1,109 @@
+//! The wireless block file: an area code, an exchange, a block digit and a category in each row, for 1,000 numbers.
+
+use dnc_core::number::PhoneNumber;
+
+use super::decode::text_of;
+use super::header::DELIMITERS;
+use super::input::Input;
+use super::records::Records;
+use super::tally::Tally;
+use super::{LineError, ListFileError, ReadAs, detect, plain_name};
+
+/// The names of the four columns. Without a header, they come first and in this order.
+const NAMES: [&[&str]; 4] = [
+    &["npa", "areacode"],
+    &["nxx", "exchange"],
+    &["x", "block", "blockid", "blockdigit", "thousandsblock"],
+    &["category", "type"],
+];
+/// The categories that are not wireless. Any other is, because a wrong "landline" could allow a call without consent.
+const LANDLINE: [&str; 3] = ["l", "landline", "wireline"];
+
+/// Reads the whole file.
+pub(super) fn read(input: &mut Input<'_, '_>, tally: &mut Tally<'_>) -> Result<(), ListFileError> {
+    detect::reject_messages(input)?;
+    let mut first_line = input.window().iter().take_while(|byte| **byte != b'\n');
+    let delimiter = first_line.find(|byte| DELIMITERS.contains(byte)).copied().unwrap_or(b',');
+    let mut read_as = ReadAs { delimiter: Some(delimiter.into()), ..ReadAs::default() };
+    let (mut records, mut columns, mut is_first, mut other_categories) =
+        (Records::new(delimiter), [0, 1, 2, 3], true, 0);
+    while let Some(record) = records.next(input, tally.line(), &mut |_| Some(true))? {
+        let cells: Vec<String> = records.splitter.fields().map(|cell| plain_name(&text_of(cell))).collect();
+        let is_blank = cells.iter().all(String::is_empty);
+        let may_be_header =
+            !is_blank && std::mem::take(&mut is_first) && cells.iter().any(|cell| NAMES[0].contains(&cell.as_str()));
+        match record.bad.map_or_else(|| block(&cells, columns), Err) {
+            _ if is_blank && record.bad.is_none() => read_as.blank += 1,
+            _ if may_be_header => {
+                let position = |index: usize| cells.iter().position(|cell| NAMES[index].contains(&cell.as_str()));
+                columns = std::array::from_fn(|index| position(index).unwrap_or(index));
+                read_as.header_line = tally.line();
+                tally.header(records.text());
+            }
+            Ok((_, category)) if LANDLINE.contains(&category) => {}
+            Ok((first, category)) => {
+                other_categories += u64::from(category != "c");
+                for digits in first..first + 1_000 {
+                    let number = PhoneNumber::from_u64(digits).expect("1 and 10 digits are a number");
+                    tally.accept(number, record.offset)?;
+                }
+            }
+            Err(why) => tally.reject(record.offset, why)?,
+        }
+        tally.next_lines(record.lines);
+    }
+    let note = || format!("{other_categories} blocks have a category other than C or L, and count as wireless");
+    read_as.notes.extend((other_categories > 0).then(note));
+    tally.read_as(&read_as);
+    Ok(())
+}
+
+/// The first number of a row's block, and its category.
+fn block(cells: &[String], columns: [usize; 4]) -> Result<(u64, &str), LineError> {
+    let mut first = 1;
+    for (column, length) in columns.into_iter().zip([3, 3, 1]) {
+        let cell = cells.get(column).ok_or(LineError::NotBlock)?;
+        let digits = cell.parse::<u64>().ok().filter(|_| cell.len() == length && !cell.starts_with('+'));
+        first = first * 10_u64.pow(length as u32) + digits.ok_or(LineError::NotBlock)?;
+    }
+    Ok((first * 1_000, cells.get(columns[3]).ok_or(LineError::NotBlock)?))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Cursor;
+
+    use crate::{Entry, Options, Purpose};
+
+    /// The first number of each block.
+    fn blocks(text: &str) -> Result<Vec<u64>, String> {
+        let (options, mut numbers) = (Options { purpose: Purpose::WirelessBlocks, ..Options::default() }, Vec::new());
+        let mut sink = |entry| {
+            let Entry::Number(number) = entry else { return Err("a change") };
+            numbers.push(number.to_u64());
+            Ok(())
+        };
+        crate::read("blocks.csv", Cursor::new(text), &options, &mut sink, &mut |_| {})
+            .map_err(|why| why.to_string())?;
+        assert!(numbers.chunks(1_000).all(|block| block.len() == 1_000 && block[999] == block[0] + 999));
+        Ok(numbers.into_iter().step_by(1_000).collect())
+    }
+
+    #[test]
+    fn each_row_that_is_not_a_landline_stands_for_a_thousand_numbers() {
+        for text in [
+            "NPA,NXX,X,CATEGORY,FUTURE USE\r\n201,555,0,C,\r\n201,555,1,L,\r\n\r\n212,555,9,P,\r\n",
+            "201,555,0,C\n212,555,9,c",
+            "\u{feff}Category;Block;NXX;NPA\n\"C\";0;555;201\nC;9;555;212\n",
+        ] {
+            assert_eq!(blocks(text), Ok(vec![12_015_550_000, 12_125_559_000]), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_list_of_numbers_or_a_cut_off_row_is_rejected() {
+        for text in ["2015550100\n", "201,5550100\n", "201,555,0,C\n212,555", "201,555,A,C\n"] {
+            assert!(blocks(text).is_err_and(|why| why.contains("wireless block")), "{text}");
+        }
+    }
+}

@@ -1,0 +1,102 @@
+//! Legal holidays, from `holidays.txt`.
+
+use std::ops::RangeInclusive;
+use std::sync::LazyLock;
+
+use jiff::ToSpan;
+use jiff::civil::{Date, Weekday};
+
+use crate::place::Place;
+
+pub(super) const TEXT: &str = include_str!("holidays.txt");
+
+static ALL: LazyLock<Vec<Holiday>> =
+    LazyLock::new(|| super::rows(TEXT).map(|row| Holiday::parse(&row).expect("a test reads every row")).collect());
+
+/// A yearly holiday of a country or state.
+#[derive(Debug)]
+pub struct Holiday {
+    place: Place,
+    day: Day,
+    offset_days: i16,
+    years: RangeInclusive<i16>,
+    in_even_years_only: bool,
+    /// Its name.
+    pub name: &'static str,
+    /// The law that makes it a holiday.
+    pub citation: &'static str,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Day {
+    Fixed { month: i8, day: i8 },
+    Nth { month: i8, weekday: Weekday, nth: i8 },
+    Easter,
+}
+
+impl Holiday {
+    /// The holiday that falls or is observed on a day in a place.
+    pub fn on(place: Place, day: Date) -> Option<&'static Self> {
+        let (before, after) = (|days: i8| day.checked_sub(days.days()).ok(), day.tomorrow().ok());
+        // The days whose holiday moves to this one.
+        let weekend = match day.weekday() {
+            Weekday::Friday => [after, None],
+            Weekday::Monday => [before(1), before(2).filter(|_| place == Place::RHODE_ISLAND)],
+            _ => [None, None],
+        };
+        ALL.iter().filter(|holiday| place.is_within(holiday.place)).find(|holiday| {
+            let moves = matches!(holiday.day, Day::Fixed { .. });
+            holiday.falls_on(day) || (moves && weekend.into_iter().flatten().any(|day| holiday.falls_on(day)))
+        })
+    }
+
+    fn falls_on(&self, day: Date) -> bool {
+        let year = day.year();
+        let base = match self.day {
+            Day::Fixed { month, day } => Date::new(year, month, day).ok(),
+            Day::Nth { month, weekday, nth } => {
+                Date::new(year, month, 1).and_then(|first| first.nth_weekday_of_month(nth, weekday)).ok()
+            }
+            Day::Easter => easter(year),
+        };
+        base.is_some_and(|base| base.day_of_year() + self.offset_days == day.day_of_year())
+            && self.years.contains(&year)
+            && (year % 2 == 0 || !self.in_even_years_only)
+    }
+
+    fn parse(row: &[&'static str]) -> Option<Self> {
+        let [place, day, offset, years, name, citation] = *row else { return None };
+        let or = |text: &str, default: i16| if text.is_empty() { Some(default) } else { text.parse().ok() };
+        let day = match day.split('/').collect::<Vec<_>>()[..] {
+            ["easter"] => Day::Easter,
+            [month, weekday, nth] => Day::Nth {
+                month: month.parse().ok()?,
+                weekday: Weekday::from_monday_one_offset(weekday.parse().ok()?).ok()?,
+                nth: nth.parse().ok()?,
+            },
+            _ => day
+                .split_once('-')
+                .and_then(|(month, day)| Some(Day::Fixed { month: month.parse().ok()?, day: day.parse().ok()? }))?,
+        };
+        let (first, last) = years.split_once('-').unwrap_or_default();
+        Some(Self {
+            place: place.parse().ok()?,
+            day,
+            offset_days: or(offset, 0)?,
+            years: or(first, i16::MIN)?..=or(last, i16::MAX)?,
+            in_even_years_only: years == "even",
+            name,
+            citation,
+        })
+    }
+}
+
+/// Easter Sunday, by the anonymous Gregorian algorithm.
+fn easter(year: i16) -> Option<Date> {
+    let (cycle, century, rest) = (year % 19, year / 100, year % 100);
+    let lunar_correction = (century - (century + 8) / 25 + 1) / 3;
+    let to_full_moon = (19 * cycle + century - century / 4 - lunar_correction + 15) % 30;
+    let to_sunday = (32 + 2 * (century % 4) + 2 * (rest / 4) - to_full_moon - rest % 4) % 7;
+    let days = to_full_moon + to_sunday - 7 * ((cycle + 11 * to_full_moon + 22 * to_sunday) / 451);
+    Date::new(year, 3, 22).ok()?.checked_add(days.days()).ok()
+}

@@ -1,0 +1,133 @@
+//! Policies and calling hours as API messages.
+
+use dnc_core::failure::{Invalid, MAX_ID_BYTES};
+use dnc_core::number::PhoneNumber;
+use dnc_core::policy::{Address, CallProfile, LocationId, Mode, RuleSource, Rulebook};
+use dnc_core::registry::RegistryKind;
+use dnc_core::tenant::Tenant;
+use dnc_core::view::{View, ViewRegistry};
+use dnc_proto::v1;
+use dnc_read::answer::invalid_number;
+use jiff::Timestamp;
+use jiff::civil::Date;
+
+use super::id;
+
+/// The calling hours of a number.
+pub fn hours(
+    view: &View,
+    tenant: &Tenant,
+    request: &v1::GetHoursRequest,
+    now: Timestamp,
+) -> Result<v1::CallingHours, Invalid> {
+    let number = PhoneNumber::parse(&request.phone_number)
+        .map_err(|why| Invalid::new("phone_number", invalid_number(why).message))?;
+    let at = if request.at.is_empty() { Ok(now) } else { request.at.parse() };
+    let at =
+        at.map_err(|_| Invalid::new("at", "must be a time with a UTC offset, such as 2026-12-21T14:30:00-05:00"))?;
+    Invalid::limit("campaign", &request.campaign, MAX_ID_BYTES)?;
+    let campaign = Some(request.campaign.as_str()).filter(|name| !name.is_empty());
+    let technology = tenant.options.profile_of(CallProfile::parse("", "", &request.technology)?, campaign).technology;
+    let location = Address::parse(&request.state, &request.zip, &request.time_zone)?.locate(LocationId::of(number));
+    let book = Rulebook::of(view, tenant.id);
+    let hours = dnc_read::policy::hours(book, tenant.options.policies.hours, &location, technology, at);
+    Ok(v1::CallingHours { window: book.weekly_window(&location, technology, at), ..hours })
+}
+
+/// A tenant's settings, and the rules that apply to it.
+pub fn policies(view: &View, tenant: &Tenant, today: Date) -> v1::Policies {
+    let (settings, book) = (&tenant.options.policies, Rulebook::of(view, tenant.id));
+    let defaults = |(campaign, profile): (&str, CallProfile)| {
+        let [channel, purpose, technology] = profile.names().map(String::from);
+        v1::CallDefaults { campaign: campaign.into(), channel, purpose, technology }
+    };
+    let campaigns = settings.campaigns.values().map(|(name, profile)| (name.as_str(), *profile));
+    let holiday = |(place, date, holiday): (_, Date, &dnc_core::policy::Holiday)| v1::Holiday {
+        place: String::from(place),
+        date: date.to_string(),
+        name: holiday.name.into(),
+        citation: holiday.citation.into(),
+    };
+    let mut shown = v1::Policies {
+        hours: settings.hours.as_str().into(),
+        consent: settings.consent.as_str().into(),
+        defaults: [("", settings.defaults)].into_iter().chain(campaigns).map(defaults).collect(),
+        holidays: book.holidays(today, 366).into_iter().map(holiday).collect(),
+        version: book.version(),
+        notes: notes(view, tenant, today),
+        ..v1::Policies::default()
+    };
+    for (source, rules) in book.sources() {
+        let (name, unless_built_in) =
+            (source.as_str(), |id| if source == RuleSource::BuiltIn { String::new() } else { id });
+        shown.hours_rules.extend(rules.hours.iter().map(|rule| v1::HoursRule {
+            id: unless_built_in(id(rule)),
+            source: name.into(),
+            place: rule.place.into(),
+            effective: or_empty(rule.effective),
+            automated_only: rule.automated_only,
+            weekdays: rule.weekdays.to_string(),
+            saturday: rule.saturday.to_string(),
+            sunday: rule.sunday.to_string(),
+            holidays: or_empty(rule.holidays),
+            citation: rule.citation.clone(),
+        }));
+        shown.consent_rules.extend(rules.consent.iter().map(|rule| v1::ConsentRule {
+            id: unless_built_in(id(rule)),
+            source: name.into(),
+            effective: or_empty(rule.effective),
+            purpose: rule.purpose.as_str().into(),
+            technology: rule.technology.as_str().into(),
+            line_type: rule.line_type.as_str().into(),
+            required: rule.required.as_str().into(),
+            citation: rule.citation.clone(),
+        }));
+        shown.closures.extend(rules.closures.iter().map(|closure| v1::Closure {
+            id: id(closure),
+            source: name.into(),
+            place: closure.place.into(),
+            start: closure.start.to_string(),
+            end: or_empty(closure.end),
+            reason: closure.reason.clone(),
+        }));
+    }
+    shown
+}
+
+fn notes(view: &View, tenant: &Tenant, today: Date) -> Vec<String> {
+    let (settings, mut notes) = (&tenant.options.policies, Vec::new());
+    if settings.hours != Mode::Enforce
+        && Rulebook::of(view, tenant.id).sources().iter().any(|(_, rules)| !rules.closures.is_empty())
+    {
+        notes.push("closures block no call, because calling hours are not enforced".into());
+    }
+    if settings.consent == Mode::Off {
+        return notes;
+    }
+    if settings.defaults.technology.is_none() {
+        notes.push(
+            "there is no default technology, so a call that names none counts as prerecorded and needs consent".into(),
+        );
+    }
+    let is_current = |registry: &ViewRegistry, max_age_days: u16| {
+        let oldest = registry.active.as_ref().and_then(|active| active.coverage.oldest());
+        tenant.uses(registry.id, registry.owner)
+            && oldest.is_some_and(|date| (today - date).get_days() <= max_age_days.into())
+    };
+    let lacks = |kind: &RegistryKind| {
+        let RegistryKind::LineType(file) = *kind else { return false };
+        !view.registries.iter().any(|it| it.kind == *kind && is_current(it, file.max_age_days(it.max_age_days)))
+    };
+    let missing: Vec<_> = RegistryKind::ALL.into_iter().filter(lacks).map(RegistryKind::as_str).collect();
+    if !missing.is_empty() {
+        notes.push(format!(
+            "every number counts as wireless, because there is no current list of type {}",
+            missing.join(", ")
+        ));
+    }
+    notes
+}
+
+fn or_empty(value: Option<impl ToString>) -> String {
+    value.map(|value| value.to_string()).unwrap_or_default()
+}

@@ -1,0 +1,38 @@
+//! What is special about loading line type files. A number that is missing from one can pass for a landline.
+
+use dnc_core::policy::LineFile;
+use dnc_core::registry::RegistryKind;
+use dnc_files::{Options, Purpose, plain_name};
+
+use super::error::Error;
+use super::read::Lists;
+
+/// How a registry of this type reads its files.
+pub fn options(kind: RegistryKind, options: Options) -> Options {
+    match kind {
+        RegistryKind::LineType(LineFile::WirelessBlocks) => {
+            Options { purpose: Purpose::WirelessBlocks, max_bad_lines: 0, ..options }
+        }
+        RegistryKind::LineType(LineFile::PortedToWireless) => Options { max_bad_lines: 0, ..options },
+        _ => options,
+    }
+}
+
+/// Rejects a ported-number file whose name says that it belongs in the other registry. Their contents look alike.
+pub fn check_names(kind: RegistryKind, lists: &Lists) -> Result<(), Error> {
+    let (opposite, phrases): (_, &[&str]) = match kind {
+        RegistryKind::LineType(LineFile::PortedToWireless) => {
+            (LineFile::PortedToLandline, &["towireline", "tolandline"])
+        }
+        RegistryKind::LineType(LineFile::PortedToLandline) => (LineFile::PortedToWireless, &["towireless"]),
+        _ => return Ok(()),
+    };
+    let mut names = lists.files.iter().flat_map(|file| file.lists.iter().map(|list| &list.name).chain([&file.name]));
+    match names.find(|name| phrases.iter().any(|phrase| plain_name(name).contains(phrase))) {
+        Some(name) => Err(Error::DoesNotFit(format!(
+            "{name}: by its name, this file belongs in a registry of type {}, but this registry has the type {kind}",
+            RegistryKind::LineType(opposite)
+        ))),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,207 @@
+//! Calling hours and consent as API messages. Many checks share each result, so it is encoded once.
+
+use std::sync::{Arc, OnceLock};
+
+use dnc_core::failure::Invalid;
+use dnc_core::policy::{
+    Address, CallOptions, CallProfile, Consent, Hours, LineType, Location, Mode, Rulebook, Technology,
+};
+use dnc_proto::v1;
+use jiff::Timestamp;
+use jiff::civil::Date;
+use serde::Serialize;
+
+/// One of the policies.
+#[derive(Clone, Copy, Debug)]
+pub enum PolicyKind {
+    /// Calling hours.
+    Hours,
+    /// Consent.
+    Consent,
+}
+
+/// The result of a policy, as a field of `CheckResponse`.
+pub trait PolicyMessage: prost::Message + Serialize {
+    /// The field's number and name.
+    const FIELD: (u32, &'static str);
+
+    /// Whether the policy is enforced and forbids the call.
+    fn blocks(&self) -> bool;
+}
+
+/// A result that many checks share.
+#[derive(Debug)]
+pub struct SharedResult<M> {
+    message: M,
+    blocks: bool,
+    encoded: OnceLock<Vec<u8>>,
+    json: OnceLock<Vec<u8>>,
+}
+
+/// The calling hours of a location.
+pub type SharedHours = Arc<SharedResult<v1::CallingHours>>;
+/// The consent result of a kind of call and line.
+pub type SharedConsent = Arc<SharedResult<v1::ConsentCheck>>;
+
+/// The policy results of one number. A policy that is off has none.
+#[derive(Clone, Debug, Default)]
+pub struct PolicyResults {
+    /// Its calling hours.
+    pub hours: Option<SharedHours>,
+    /// Its consent.
+    pub consent: Option<SharedConsent>,
+}
+
+/// The policy results of numbers that were checked together. The columns of a policy that is off are empty.
+#[derive(Clone, Debug, Default)]
+pub struct PolicyColumns {
+    /// The distinct calling hours.
+    pub hours: Vec<SharedHours>,
+    /// For each number, its index in `hours`.
+    pub hours_index: Vec<u32>,
+    /// One for each distinct judgement.
+    pub consents: Vec<Option<SharedConsent>>,
+}
+
+/// Parses the options of a request.
+pub fn options(options: &v1::CallOptions) -> Result<CallOptions, Invalid> {
+    let v1::CallOptions { channel, purpose, technology, state, zip, time_zone } = options;
+    Ok(CallOptions {
+        profile: CallProfile::parse(channel, purpose, technology)?,
+        address: Address::parse(state, zip, time_zone)?,
+    })
+}
+
+/// Evaluates the calling hours, without the weekly window.
+pub fn hours(
+    book: Rulebook<'_>,
+    mode: Mode,
+    location: &Location,
+    technology: Option<Technology>,
+    at: Timestamp,
+) -> v1::CallingHours {
+    let message = v1::CallingHours {
+        mode: mode.as_str().into(),
+        places: location.places().iter().map(ToString::to_string).collect(),
+        time_zones: location.zones().iter().map(|zone| zone.name().into()).collect(),
+        version: book.version(),
+        ..v1::CallingHours::default()
+    };
+    match book.hours(location, technology, at) {
+        Hours::Open { until } => v1::CallingHours { allowed: true, until: until.to_string(), ..message },
+        Hours::Closed { next, restriction } => v1::CallingHours {
+            next_allowed: next.map(|next| next.to_string()).unwrap_or_default(),
+            rule: restriction.to_string(),
+            ..message
+        },
+    }
+}
+
+/// Evaluates whether the recorded consent is enough.
+pub fn consent(
+    book: Rulebook<'_>,
+    mode: Mode,
+    profile: CallProfile,
+    (line_type, recorded): (LineType, Consent),
+    day: Date,
+) -> v1::ConsentCheck {
+    let need = book.consent(profile, line_type, day);
+    let (allowed, [channel, purpose, technology]) = (recorded >= need.required, profile.names().map(String::from));
+    v1::ConsentCheck {
+        allowed,
+        required: need.required.as_str().into(),
+        recorded: recorded.as_str().into(),
+        line_type: line_type.as_str().into(),
+        mode: mode.as_str().into(),
+        channel,
+        purpose,
+        technology,
+        rule: if allowed { "" } else { need.citation }.into(),
+        version: book.version(),
+    }
+}
+
+impl PolicyMessage for v1::CallingHours {
+    const FIELD: (u32, &'static str) = (17, "hours");
+
+    fn blocks(&self) -> bool {
+        !self.allowed && self.mode == Mode::Enforce.as_str()
+    }
+}
+
+impl PolicyMessage for v1::ConsentCheck {
+    const FIELD: (u32, &'static str) = (18, "consent");
+
+    fn blocks(&self) -> bool {
+        !self.allowed && self.mode == Mode::Enforce.as_str()
+    }
+}
+
+impl<M: PolicyMessage> SharedResult<M> {
+    /// Shares a message.
+    pub fn new(message: M) -> Arc<Self> {
+        Arc::new(Self { blocks: message.blocks(), message, encoded: OnceLock::new(), json: OnceLock::new() })
+    }
+
+    /// The message.
+    pub fn message(&self) -> &M {
+        &self.message
+    }
+
+    /// Whether the policy is enforced and forbids the call.
+    #[inline]
+    pub fn blocks(&self) -> bool {
+        self.blocks
+    }
+
+    fn encoded(&self) -> &[u8] {
+        self.encoded.get_or_init(|| {
+            let mut field = Vec::new();
+            prost::encoding::message::encode(M::FIELD.0, &self.message, &mut field);
+            field
+        })
+    }
+
+    fn json(&self) -> &[u8] {
+        self.json.get_or_init(|| {
+            let mut field = format!(r#","{}":"#, M::FIELD.1).into_bytes();
+            serde_json::to_writer(&mut field, &self.message).expect("strings and booleans are JSON");
+            field
+        })
+    }
+}
+
+impl PolicyResults {
+    /// Whether an enforced policy forbids the call.
+    pub fn blocks(&self) -> bool {
+        self.hours.as_ref().is_some_and(|it| it.blocks) || self.consent.as_ref().is_some_and(|it| it.blocks)
+    }
+
+    /// Appends the fields to an encoded `CheckResponse`.
+    #[inline]
+    pub(crate) fn write(&self, buffer: &mut Vec<u8>) {
+        self.hours.iter().for_each(|hours| buffer.extend_from_slice(hours.encoded()));
+        self.consent.iter().for_each(|consent| buffer.extend_from_slice(consent.encoded()));
+    }
+
+    /// Appends the fields to a JSON object that has others before them.
+    #[inline]
+    pub(crate) fn write_json(&self, json: &mut Vec<u8>) {
+        self.hours.iter().for_each(|hours| json.extend_from_slice(hours.json()));
+        self.consent.iter().for_each(|consent| json.extend_from_slice(consent.json()));
+    }
+}
+
+impl PolicyColumns {
+    /// The calling hours of the number at a position.
+    #[inline]
+    pub fn hours(&self, at: usize) -> Option<&SharedHours> {
+        self.hours.get(*self.hours_index.get(at)? as usize)
+    }
+
+    /// The consent result of a distinct judgement.
+    #[inline]
+    pub fn consent(&self, judgement: usize) -> Option<&SharedConsent> {
+        self.consents.get(judgement)?.as_ref()
+    }
+}
