@@ -40,7 +40,7 @@ impl Place {
     pub(crate) const RHODE_ISLAND: Place = Place { country: *b"US", part: *b"RI" };
 
     /// The states or countries that share an area code.
-    pub(crate) fn of_area(area: Area) -> &'static [Place] {
+    pub fn of_area(area: Area) -> &'static [Place] {
         TABLE.of(area)
     }
 
