@@ -500,5 +500,38 @@ fn options() -> dnc_core::tenant::TenantOptions {
         opt_outs_across_campaigns: true,
         exemption_sources: [("shop".into(), source)].into(),
         company_name: String::new(),
+        policies: policies(),
+        global_rules: policies().rules,
     }
+}
+
+fn policies() -> dnc_core::policy::PolicySettings {
+    use dnc_core::policy::*;
+    let (place, effective) = ("US-LA".parse().expect("a state"), Some(jiff::civil::date(2026, 12, 1)));
+    let (window, holidays) = (Window::parse("window", "9-20").expect("a window"), Some(Window::CLOSED));
+    let defaults = CallProfile::parse("text", "informational", "ai_voice").expect("a profile");
+    let (purpose, technology, line_type) = (Purpose::Marketing, Technology::Autodialer, LineType::Landline);
+    let rules = CustomRules {
+        hours: vec![HoursRule {
+            place,
+            effective,
+            automated_only: true,
+            weekdays: window,
+            saturday: window,
+            sunday: window,
+            holidays,
+            citation: "a".into(),
+        }],
+        consent: vec![ConsentRule {
+            effective,
+            purpose,
+            technology,
+            line_type,
+            required: Consent::Written,
+            citation: "b".into(),
+        }],
+        closures: vec![Closure { place, start: jiff::Timestamp::UNIX_EPOCH, end: None, reason: "storm".into() }],
+    };
+    let campaigns = [("fall".into(), ("Fall".into(), defaults))].into();
+    PolicySettings { hours: Mode::Enforce, consent: Mode::Off, defaults, campaigns, rules }
 }

@@ -181,9 +181,7 @@ fn unpacked(verdict: u8) -> Verdict {
         Ok(PackedVerdict::Clear) => Verdict::Clear,
         Ok(PackedVerdict::Listed) => Verdict::Listed,
         Ok(PackedVerdict::Invalid | PackedVerdict::Unspecified) | Err(_) => Verdict::Unspecified,
-        Ok(PackedVerdict::NotCovered | PackedVerdict::Stale | PackedVerdict::Unavailable | PackedVerdict::Restored) => {
-            Verdict::Unknown
-        }
+        Ok(_) => Verdict::Unknown,
     }
 }
 

@@ -51,6 +51,11 @@ fn pipeline(fake: &Fake) -> Pipeline {
     Pipeline::new(fake.shared(), limits, AuthSettings::default(), outputs)
 }
 
+fn set_options(fake: &Fake, options: TenantOptions) {
+    let patch = SettingsPatch { options: Some(options), ..SettingsPatch::new(DEFAULT_TENANT_ID, None) };
+    fake.change(Change::PatchTenant(patch.into()));
+}
+
 fn admit(pipeline: &Pipeline, path: &str, timeout: Option<Duration>) -> Result<Ticket, Rejection> {
     let (endpoint, peer) = (endpoint::find("POST", path), &Peer::default());
     pipeline.admit(RequestHead {
@@ -169,9 +174,7 @@ async fn enforced_policies_turn_clear_into_unknown_in_every_kind_of_check_and_ch
     let set = |hours, consent| {
         let mut options = options.clone();
         (options.policies.hours, options.policies.consent) = (hours, consent);
-        fake.change(Change::PatchTenant(
-            SettingsPatch { options: Some(options), ..SettingsPatch::new(DEFAULT_TENANT_ID, None) }.into(),
-        ));
+        set_options(&fake, options);
     };
     set(Mode::Report, Mode::Off);
     let reported = context(&pipeline).check(number(CLEAR)).await.expect("checked");
@@ -239,8 +242,11 @@ async fn a_rollout_lets_a_listed_number_pass_but_never_past_a_policy() {
     let registry = catalog.registry_named("federal").expect("founded").id;
     fake.begin_with(catalog);
     fake.change(Change::SetRollout { tenant: DEFAULT_TENANT_ID, registry, stage: "shadow".parse().ok() });
-    for (policies, expected) in [(Vec::new(), true), (vec![Box::new(OddNumbers) as Box<dyn Policy>], false)] {
-        let decision = context(&pipeline_with(&fake, policies)).gate(number(odd)).await.expect("checked");
+    for (consent, expected) in [(Mode::Report, true), (Mode::Enforce, false)] {
+        let mut options = TenantOptions::default();
+        options.policies.consent = consent;
+        set_options(&fake, options);
+        let decision = context(&pipeline(&fake)).gate(number(odd)).await.expect("checked");
         assert_eq!(decision.passes, expected);
     }
 }

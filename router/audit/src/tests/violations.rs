@@ -138,7 +138,11 @@ async fn a_backdated_opt_out_is_a_dated_amendment_in_the_report_the_export_and_t
     assert_eq!((report.calls, report.amendments, violations(&report)), (2, 1, vec![(ANN, "opted_out")]));
     let (violation, day) = (&report.first_violations[0], words::day(called_ms()));
     assert_eq!((&*violation.verdict, &violation.amended_at), ("CLEAR", &time(by.at_ms)));
-    let export = desk.audit.export_violations(DEFAULT_TENANT_ID, day..=day, false).await.expect("started");
+    let export = desk
+        .audit
+        .export_violations(DEFAULT_TENANT_ID, day..=day, crate::Selection::Violations)
+        .await
+        .expect("started");
     let csv = String::from_utf8(futures::TryStreamExt::try_concat(export.pieces).await.expect("whole")).expect("text");
     assert!(csv.lines().count() == 2 && csv.contains(&violation.amended_at), "{csv}");
 
