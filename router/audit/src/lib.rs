@@ -155,10 +155,21 @@ impl Audit {
         self.archiver.is_some()
     }
 
-    /// The cluster that owns this router's archive, if that can be read and this cluster has no open log.
+    /// The cluster that owns this router's archive, unless this cluster has an open log. It waits until that is certain: an archive
+    /// that is not mounted looks like a new one, until the archiver fails to open a log in it.
     pub async fn archive_owner(&self) -> Option<u128> {
-        let archiver = self.archiver.as_ref().filter(|_| self.cluster.known().catalog.audit.log.is_none())?;
-        u128::from_str_radix(&archiver.owner().await.ok()??, 16).ok()
+        let archiver = self.archiver.as_ref()?;
+        let is_open = |catalog: &Catalog| catalog.audit.log.is_some();
+        while !is_open(&self.cluster.known().catalog) {
+            let opens_none = self.cluster.known().catalog.level_held_at.is_some_and(|at| at < dnc_core::audit::LEVEL);
+            match archiver.owner().await.map(|id| id.map(|id| u128::from_str_radix(&id, 16))) {
+                Ok(Some(Ok(owner))) => return Some(owner),
+                Ok(None) if opens_none => break,
+                // The archiver logs what is wrong.
+                _ => drop(self.cluster.wait_for(Duration::from_secs(1), is_open).await),
+            }
+        }
+        None
     }
 
     /// Waits until the log is open, if this router is to open it.

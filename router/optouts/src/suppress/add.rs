@@ -69,7 +69,7 @@ impl Suppressions {
         let request = entry::request_id(&addition.request_id)?;
         let registry = addition.registry.clone();
         let (number, mut suppression) = entry::read(addition, request, tenant, now_ms())?;
-        let target = self.target(tenant, number, &registry, request).await?;
+        let target = self.target_by(open, tenant, number, &registry, request).await?;
         let date_note = self.date_note(suppression.requested_ms.is_some()).await;
         let known = self.cluster.known();
         open(&known, tenant, named(&registry))?;

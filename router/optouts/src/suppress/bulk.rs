@@ -77,6 +77,10 @@ impl Suppressions {
         let names: BTreeSet<String> = bulk.items.iter().map(|item| named(&item.registry).to_owned()).collect();
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
         let known = self.catalog(&names).await?;
+        // That is no fault of an item: the client must retry.
+        if names.iter().any(|name| matches!(open(&known, tenant, name), Err(Error::Restoring))) {
+            return Err(Error::Restoring);
+        }
 
         let (now, mut notes) = (now_ms(), BTreeSet::new());
         let mut answers = Vec::with_capacity(bulk.items.len());

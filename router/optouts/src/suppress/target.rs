@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use dnc_cluster::{WriteError, can_answer};
+use dnc_core::catalog::Catalog;
 use dnc_core::command::{ShardCommand, ShardReply};
 use dnc_core::ids::{RegistryId, RequestId, ShardId, TenantId};
 use dnc_core::log_key::LogKey;
@@ -37,9 +38,15 @@ pub fn live<'a>(known: &'a CatalogSnapshot, tenant: TenantId, name: &str) -> Res
     if found.kind.is_live() { Ok(found) } else { Err(Error::BulkRegistry(found.kind)) }
 }
 
-/// The same, if it takes entries.
+/// A registry that a running restore has staged. Its ID is final, so it can take opt-outs, which the restore merges with its own.
+fn staged<'a>(catalog: &'a Catalog, name: &str) -> Option<&'a Registry> {
+    catalog.restoring.as_ref()?.registries.values().find(|registry| registry.name == name)
+}
+
+/// A live registry that takes entries, also during a restore.
 pub fn open<'a>(known: &'a CatalogSnapshot, tenant: TenantId, name: &str) -> Result<&'a Registry, Error> {
-    let found = live(known, tenant, name)?;
+    let is_usable = |found: &&Registry| found.kind.is_live() && found.owner.is_none_or(|owner| owner == tenant);
+    let found = staged(&known.catalog, name).filter(is_usable).map_or_else(|| live(known, tenant, name), Ok)?;
     if found.retired {
         return Err(Error::Closed("retired"));
     }
@@ -59,8 +66,8 @@ pub fn shard(known: &CatalogSnapshot, number: PhoneNumber) -> ShardId {
 impl Suppressions {
     /// A catalog with these registries, if there is one: another router may have made them a moment ago.
     pub(super) async fn catalog(&self, names: &[&str]) -> Result<Arc<CatalogSnapshot>, Error> {
-        let all_there =
-            |c: &dnc_core::catalog::Catalog| can_answer(c) && names.iter().all(|name| c.registry_named(name).is_some());
+        let has = |catalog: &Catalog, name| catalog.registry_named(name).or_else(|| staged(catalog, name)).is_some();
+        let all_there = |catalog: &Catalog| can_answer(catalog) && names.iter().all(|name| has(catalog, name));
         let known = match self.cluster.wait_for(REGISTRY_WAIT, all_there).await {
             Ok(known) => known,
             Err(_) => self.cluster.known(),
@@ -76,10 +83,22 @@ impl Suppressions {
         registry: &str,
         request: RequestId,
     ) -> Result<Target, Error> {
+        self.target_by(live, tenant, number, registry, request).await
+    }
+
+    /// The same, with a rule for finding the registry.
+    pub(super) async fn target_by(
+        &self,
+        find: for<'a> fn(&'a CatalogSnapshot, TenantId, &str) -> Result<&'a Registry, Error>,
+        tenant: TenantId,
+        number: PhoneNumber,
+        registry: &str,
+        request: RequestId,
+    ) -> Result<Target, Error> {
         let deadline = Instant::now() + self.limit;
         let name = named(registry);
         let known = self.catalog(&[name]).await?;
-        let found = live(&known, tenant, name)?;
+        let found = find(&known, tenant, name)?;
         Ok(Target {
             number,
             registry: found.id,

@@ -46,6 +46,25 @@ async fn an_added_entry_carries_the_request_id_and_goes_to_the_numbers_shard() {
     assert!(suppression.added_ms > 0);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_running_restore_accepts_opt_outs_into_its_registry_but_no_removal() {
+    use dnc_core::catalog::{Change, RestorePart};
+    use dnc_core::ids::{RegistryId, RequestId};
+    let (fake, backup) = (Fake::founded(), RequestId(1));
+    let mut internal = fake.known().catalog.registry_named("internal").expect("a registry").clone();
+    internal.id = RegistryId(7);
+    let mut catalog = fake.known().catalog.clone();
+    catalog.registries.clear();
+    catalog.restoring = Some(Box::new(dnc_core::catalog::Restoring::new(backup)));
+    catalog.revision += 1;
+    fake.begin_with(catalog);
+    assert!(matches!(rooms(&fake).add(TENANT, addition()).await, Err(Error::Restoring)));
+    fake.change(Change::RestorePart { backup, part: RestorePart::Registry(Box::new(internal)) });
+    rooms(&fake).add(TENANT, addition()).await.expect("added");
+    assert!(matches!(&fake.written()[..], [(_, ShardCommand::Suppress(added))] if added.registry == RegistryId(7)));
+    assert!(matches!(rooms(&fake).remove(TENANT, removal()).await, Err(Error::Restoring)));
+}
+
 #[tokio::test]
 async fn a_removal_names_the_entries_that_it_saw() {
     let fake = Fake::founded();
