@@ -151,8 +151,9 @@ bench-compare: tools ## compare a cluster with Redis, Valkey, PostgreSQL and ngi
 	DNC=$(DNC) tools/bench-compare.sh $(ARGS)
 	$(MAKE) bench-listeners bench-scrub ARGS=
 
-bench-listeners: tools ## compare the Redis and SIP listeners with Valkey and Kamailio, and time the scrub URL, into docs/performance.md
+bench-listeners: build ## compare the Redis and SIP listeners with Valkey and Kamailio, and time the scrub URL, into docs/performance.md
 	@tools/setup.sh --bench
+	cargo build --release --workspace --bin dnc-bench
 	DNC=$(DNC) tools/bench-compare.sh listeners $(ARGS)
 
 bench-scrub: build ## compare a scrub of 1 million rows with DuckDB, into docs/performance.md

@@ -101,6 +101,10 @@ impl Places for Listeners {
             for (name, address) in [("INTEGRATIONS", self.http), ("RESP", self.resp), ("SIP", self.sip)] {
                 place.around.variables.push((format!("DNC_{name}_LISTEN"), address.to_string()));
             }
+            // A check that times out reads as listed. A stall of the machine should lower the rate, not fail the run.
+            for name in ["DNC_DEADLINE_MS", "DNC_INTEGRATIONS__TIMEOUT_MS"] {
+                place.around.variables.push((name.into(), "10000".into()));
+            }
         }
         Ok(place)
     }
@@ -112,11 +116,10 @@ impl Servers {
     async fn start(args: &ListenersArgs, list: &NationalList) -> Result<Self> {
         let (core, back) = (args.server_core, args.load_core);
         let mut listeners = Listeners { http: ports::free()?, resp: ports::free()?, sip: ports::free()? };
-        let mut cluster = pin::during(core, back, Ours::start_in(&mut listeners)).await?;
+        let cluster = pin::during(core, back, Ours::start_in(&mut listeners)).await?;
         let file = tempfile::NamedTempFile::new()?;
         lists::whole(list, file.path())?;
         cluster.load(file.path()).await?;
-        cluster.pause()?;
         let valkey = pin::during(core, back, Redis::start(Flavor::Valkey, false)).await?;
         valkey.load(list).await.context("load Valkey")?;
         let kamailio = pin::during(core, back, Kamailio::start()).await?;

@@ -148,7 +148,7 @@ async fn measure(connections: Vec<Connection>, how: How, drawn: &mut Drawn, wind
                     ensure!(connection.line(b'*').await? == size as i64, "an answer is missing");
                 }
                 for one in &asked {
-                    ensure!((connection.integer().await? == 1) == one.listed, "a wrong answer");
+                    ensure!((connection.integer().await? == 1) == one.listed, "a wrong reply for {one:?}");
                 }
                 tally.answered(size, begun);
             }
