@@ -37,6 +37,37 @@ pub struct Counts {
     /// Calls at the gate, by the words of [`crate::gate::Passage`].
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub gate: BTreeMap<String, u64>,
+    /// The [`HourlyCounter`]s by hour of the UTC day. Set from feature level 5.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub hours: BTreeMap<String, u64>,
+}
+
+/// A counter that is also kept by hour.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum HourlyCounter {
+    /// CLEAR verdicts.
+    Clear,
+    /// LISTED verdicts.
+    Listed,
+    /// UNKNOWN verdicts.
+    Unknown,
+    /// Added opt-outs.
+    OptOuts,
+}
+
+impl HourlyCounter {
+    /// The most keys in [`Counts::hours`].
+    pub const MAX_KEYS: usize = 24 * 4;
+
+    fn key(self, hour: i8) -> String {
+        let name = match self {
+            Self::Clear => "clear",
+            Self::Listed => "listed",
+            Self::Unknown => "unknown",
+            Self::OptOuts => "opt_outs",
+        };
+        format!("{hour:02}:{name}")
+    }
 }
 
 // === impl Counts ===
@@ -57,6 +88,23 @@ impl Counts {
         self.exempted += if lifted { numbers } else { 0 };
     }
 
+    /// Records that all of these counts are from one hour of the day, 0 to 23.
+    pub fn set_hour(&mut self, hour: i8) {
+        let counters = [
+            (HourlyCounter::Clear, self.clear),
+            (HourlyCounter::Listed, self.listed),
+            (HourlyCounter::Unknown, self.unknown.values().sum()),
+            (HourlyCounter::OptOuts, self.suppressions_added),
+        ];
+        let counted = counters.into_iter().filter(|(_, count)| *count > 0);
+        self.hours = counted.map(|(counter, count)| (counter.key(hour), count)).collect();
+    }
+
+    /// A counter's value for one hour of the day.
+    pub fn in_hour(&self, hour: i8, counter: HourlyCounter) -> u64 {
+        self.hours.get(&counter.key(hour)).copied().unwrap_or_default()
+    }
+
     /// Adds other counters to these.
     pub fn add(&mut self, other: &Counts) {
         let Counts {
@@ -72,6 +120,7 @@ impl Counts {
             suppressions_added,
             suppressions_removed,
             gate,
+            hours,
         } = other;
         self.checks += checks;
         self.clear += clear;
@@ -85,6 +134,7 @@ impl Counts {
         self.suppressions_added += suppressions_added;
         self.suppressions_removed += suppressions_removed;
         gate.iter().for_each(|(word, count)| bump(&mut self.gate, word, *count));
+        hours.iter().for_each(|(key, count)| bump(&mut self.hours, key, *count));
     }
 
     /// Raises each counter to what another one has, where that is more: of two states of the same sum, the later one.
@@ -108,6 +158,7 @@ impl Counts {
             suppressions_added,
             suppressions_removed,
             gate,
+            hours,
         } = other;
         self.checks = self.checks.max(*checks);
         self.clear = self.clear.max(*clear);
@@ -121,6 +172,7 @@ impl Counts {
         self.suppressions_added = self.suppressions_added.max(*suppressions_added);
         self.suppressions_removed = self.suppressions_removed.max(*suppressions_removed);
         raise(&mut self.gate, gate);
+        raise(&mut self.hours, hours);
     }
 
     /// Whether nothing was counted.
@@ -141,6 +193,18 @@ fn bump(counters: &mut BTreeMap<String, u64>, word: &str, by: u64) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_hour_keeps_its_own_sum() {
+        let mut day = Counts::default();
+        for (hour, clear) in [(9, 2), (9, 3), (14, 7)] {
+            let mut counts = Counts { clear, suppressions_added: 1, ..Counts::default() };
+            counts.set_hour(hour);
+            day.add(&counts);
+        }
+        assert_eq!([9, 10, 14].map(|hour| day.in_hour(hour, HourlyCounter::Clear)), [5, 0, 7]);
+        assert_eq!((day.in_hour(9, HourlyCounter::OptOuts), day.in_hour(9, HourlyCounter::Listed)), (2, 0));
+    }
 
     #[test]
     fn what_was_counted_apart_adds_up() {

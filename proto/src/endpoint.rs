@@ -103,6 +103,12 @@ const OTHERS: &[Endpoint] = &[
     open("GET", "/readyz", Weight::Probe),
     open("GET", "/api/v1/openapi.json", Weight::Light),
     open("GET", "/api/v1/docs", Weight::Light),
+    // These validate the key, or pass a code or a refresh token to the identity provider.
+    open("GET", "/api/v1/session", Weight::Light),
+    open("GET", "/api/v1/session/provider", Weight::Light),
+    open("POST", "/api/v1/session/token", Weight::Light),
+    open("POST", "/api/v1/session/refresh", Weight::Light),
+    open("POST", "/api/v1/session/revoke", Weight::Light),
     // Each request is signed with its webhook's secret.
     open("POST", "/api/v1/dnc/inbound/{tenant}/{name}", Weight::Inbound),
     Endpoint { access: Access::Guarded(Permission::Read, Reach::Cluster), ..open("GET", "/metrics", Weight::Probe) },

@@ -32,6 +32,7 @@ pub fn counts() -> Counts {
         suppressions_added: 10,
         suppressions_removed: 11,
         gate: BTreeMap::new(),
+        hours: BTreeMap::new(),
     }
 }
 

@@ -89,6 +89,7 @@ fn words_fit(of_day: &Counts, more: &Counts) -> bool {
     fit(&of_day.unknown, &more.unknown, MAX_WORDS)
         && fit(&of_day.reasons, &more.reasons, MAX_WORDS)
         && fit(&of_day.gate, &more.gate, MAX_WORDS + dnc_core::catalog::MAX_REGISTRIES)
+        && fit(&of_day.hours, &more.hours, dnc_core::counts::HourlyCounter::MAX_KEYS)
 }
 
 /// Every counter.
@@ -106,9 +107,16 @@ fn numbers(counts: &Counts) -> impl Iterator<Item = u64> + '_ {
         suppressions_added,
         suppressions_removed,
         gate,
+        hours,
     } = counts;
     let plain = [checks, clear, listed, exempted, errors, micros, requests, suppressions_added, suppressions_removed];
-    plain.into_iter().chain(unknown.values()).chain(reasons.values()).chain(gate.values()).copied()
+    plain
+        .into_iter()
+        .chain(unknown.values())
+        .chain(reasons.values())
+        .chain(gate.values())
+        .chain(hours.values())
+        .copied()
 }
 
 #[cfg(test)]

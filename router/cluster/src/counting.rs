@@ -94,9 +94,17 @@ impl CheckCounters {
         let Ok(mut unwritten) = tokio::time::timeout_at(deadline, self.inner.unwritten.lock()).await else {
             return false;
         };
+        // The hour is set here, seconds after the checks, to keep it off their path.
+        let has_hours = cluster.known().catalog.level >= dnc_core::release::TENANT_ISOLATION;
         for stripe in &self.inner.stripes {
             let counted = std::mem::take(&mut *stripe.lock());
-            counted.iter().for_each(|(key, counts)| unwritten.waiting.entry(*key).or_default().add(counts));
+            let now = jiff::tz::Offset::UTC.to_datetime(dnc_clock::timestamp());
+            for (key, mut counts) in counted {
+                if has_hours {
+                    counts.set_hour(if key.0 < now.date() { 23 } else { now.hour() });
+                }
+                unwritten.waiting.entry(key).or_default().add(&counts);
+            }
         }
         unwritten.bound();
         let shards = cluster.known().catalog.shard_map.shards();

@@ -4,7 +4,9 @@
 //! survives them. [`compliance`] is the period, [`stats`] is now, [`filters`] is for operators. A tenant is told of its own
 //! checks and of the lists that it holds; only the default tenant may ask for all.
 
+mod activity;
 mod compliance;
+mod coverage;
 mod filters;
 mod lists;
 mod period;
@@ -27,6 +29,7 @@ use futures::{StreamExt, TryStreamExt};
 use jiff::civil::Date;
 use tokio::time::Instant;
 
+pub use self::coverage::coverage;
 pub use self::filters::WARM;
 pub use self::period::Period;
 

@@ -25,6 +25,7 @@ fn reports(fake: &Fake) -> Reports {
 fn counted() -> Counts {
     Counts {
         gate: BTreeMap::new(),
+        hours: BTreeMap::new(),
         checks: 10,
         clear: 5,
         listed: 3,
@@ -257,4 +258,42 @@ fn a_day_is_kept_by_one_shard_and_the_next_day_by_the_next() {
     assert_eq!(shard_of(date(1970, 1, 1), 16), ShardId(0));
     assert_eq!(shard_of(date(1970, 1, 18), 16), ShardId(1));
     assert_eq!(shard_of(date(2026, 11, 21), 4_096), ShardId(20_778 % 4_096));
+}
+
+#[test]
+fn coverage_is_by_state_and_limited_to_the_tenants_subscription() {
+    let fake = Fake::founded();
+    let federal = fake.known().catalog.registry_named("federal").expect("there").id;
+    let areas = AreaSet::These(BTreeSet::from(["212".parse().expect("an area")]));
+    let acme = tenant(&fake, "acme", Holds::These(BTreeMap::from([(federal, areas)])));
+    load(&fake, federal, date(2026, 3, 1), 5);
+    let list = |tenant, today| coverage(&fake.known().catalog, tenant, today).lists.remove(0);
+    let new_jersey = |list: &dnc_proto::v1::ListCoverage| {
+        list.regions.iter().find(|it| it.region == "US-NJ").cloned().expect("New Jersey")
+    };
+
+    let last_day = list(DEFAULT_TENANT_ID, date(2026, 4, 1));
+    assert_eq!((last_day.state.as_str(), last_day.days_left), ("current", Some(0)));
+    assert_eq!(last_day.expires_at, "2026-04-02T00:00:00Z");
+    assert_eq!(new_jersey(&last_day).current, ["201"]);
+    assert!(new_jersey(&last_day).missing.contains(&"973".into()));
+
+    let next_day = list(DEFAULT_TENANT_ID, date(2026, 4, 2));
+    assert_eq!((next_day.state.as_str(), next_day.days_left), ("expired", Some(-1)));
+    assert_eq!(new_jersey(&next_day).expired, ["201"]);
+
+    let unsubscribed = list(acme, date(2026, 4, 1));
+    assert_eq!((unsubscribed.state.as_str(), unsubscribed.days_left), ("missing", None));
+    assert!(new_jersey(&unsubscribed).missing.contains(&"201".into()));
+}
+
+#[tokio::test]
+async fn activity_is_counted_by_hour_once_all_members_know_hours() {
+    for (fake, expected) in [(Fake::upgraded(), vec![[5, 3, 2, 7]]), (Fake::founded(), vec![])] {
+        let reports = reports(&fake);
+        reports.counting.add(DEFAULT_TENANT_ID, &counted());
+        reports.counting.add(TenantId(9), &counted());
+        let hours = reports.activity(DEFAULT_TENANT_ID).await.expect("activity").hours;
+        assert_eq!(hours.iter().map(|it| [it.clear, it.listed, it.unknown, it.opt_outs]).collect::<Vec<_>>(), expected);
+    }
 }

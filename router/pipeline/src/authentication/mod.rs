@@ -4,6 +4,7 @@
 //! knows every catalog revision that a shard knows, so a key whose revocation was acknowledged gets no result, even if the router is cut
 //! off from the meta group. Roles are defined in `dnc_core::access`.
 
+mod identity;
 pub mod jwt;
 mod limits;
 mod notices;
@@ -211,7 +212,7 @@ impl Authentication {
         }
         let key: ApiKey = std::str::from_utf8(key).map_err(|_| BadApiKey::Form)?.parse()?;
         if self.admin.as_ref().is_some_and(|admin| is_same(admin.expose().as_bytes(), key.expose().as_bytes())) {
-            return Ok(self.session(known, Principal::admin("admin_key_file"), End::default(), None));
+            return Ok(self.session(known, Principal::admin("admin_key_file"), End::default(), None, None));
         }
         let cluster_key = known.catalog.hmac_key().ok_or(AuthError::NotYet)?;
         let record = known.catalog.keys.find(&key, &cluster_key).ok_or(AuthError::Unknown)?;
@@ -219,7 +220,7 @@ impl Authentication {
             return Err(AuthError::Ended);
         }
         let end = End { expires_ms: record.expires_ms, ..End::default() };
-        Ok(self.session(known, record.principal(), end, self.limits.of_key(known, record)))
+        Ok(self.session(known, record.principal(), end, self.limits.of_key(known, record), None))
     }
 
     fn by_token(
@@ -239,6 +240,7 @@ impl Authentication {
             Principal { key: None, name, tenant, role: token.role, other_roles: token.other_roles },
             end,
             None,
+            token.user,
         ))
     }
 
@@ -248,12 +250,14 @@ impl Authentication {
         principal: Principal,
         end: End,
         key_rates: Option<Arc<KeyRates>>,
+        user: Option<String>,
     ) -> Session {
         let tenant = principal.tenant.and_then(|id| known.view.tenant(id));
         let seen = Seen {
             tenant: tenant.map(|tenant| HeaderValue::from_str(&tenant.name).expect("names are plain")),
             tenant_rate: principal.tenant.and_then(|id| self.limits.of_tenant(known, id)),
             name: principal.to_string().into(),
+            user,
             principal,
             revision: known.catalog.keys.revision,
             end,

@@ -33,6 +33,8 @@ pub(super) struct Seen {
     pub principal: Principal,
     /// How the audit log names them.
     pub name: Arc<str>,
+    /// The user's name, if the token is from a sign-in.
+    pub user: Option<String>,
     /// The tenant's name, if the key is a tenant's.
     pub tenant: Option<HeaderValue>,
     /// When the keys had changed last as it was looked up.
@@ -79,6 +81,11 @@ impl Session {
     /// How the audit log names whoever has it.
     pub fn name(&self) -> &Arc<str> {
         &self.seen.name
+    }
+
+    /// The name of the user who signed in through the identity provider. Their changes are recorded under it.
+    pub fn user(&self) -> Option<&str> {
+        self.seen.user.as_deref()
     }
 
     pub(super) fn check_tenant(&self, named: Option<&[u8]>) -> Result<(), AuthError> {

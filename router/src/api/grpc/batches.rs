@@ -13,7 +13,7 @@ impl Call {
         tenant: TenantId,
         request: v1::BulkAddSuppressionsRequest,
     ) -> Result<v1::BulkSuppressionsResponse> {
-        let done = self.in_time().add_bulk(tenant, request).await;
+        let done = self.in_time().add_bulk(tenant, self.attributed(request)).await;
         Ok(suppressions(done.map_err(|why| refused("items", why))?))
     }
 
@@ -22,7 +22,7 @@ impl Call {
         tenant: TenantId,
         request: v1::BulkRemoveSuppressionsRequest,
     ) -> Result<v1::BulkSuppressionsResponse> {
-        let done = self.in_time().remove_bulk(tenant, request).await;
+        let done = self.in_time().remove_bulk(tenant, self.attributed(request)).await;
         Ok(suppressions(done.map_err(|why| refused("phone_numbers", why))?))
     }
 
@@ -31,7 +31,7 @@ impl Call {
         tenant: TenantId,
         request: v1::BulkGrantExemptionsRequest,
     ) -> Result<v1::BulkExemptionsResponse> {
-        let done = self.exemptions.grant_bulk(tenant, request).await;
+        let done = self.exemptions.grant_bulk(tenant, self.attributed(request)).await;
         Ok(exemptions(done.map_err(|why| refused("items", why))?))
     }
 
@@ -40,7 +40,7 @@ impl Call {
         tenant: TenantId,
         request: v1::BulkRevokeExemptionsRequest,
     ) -> Result<v1::BulkExemptionsResponse> {
-        let done = self.exemptions.revoke_bulk(tenant, request).await;
+        let done = self.exemptions.revoke_bulk(tenant, self.attributed(request)).await;
         Ok(exemptions(done.map_err(|why| refused("items", why))?))
     }
 

@@ -34,7 +34,7 @@ impl Call {
         mut parts: Streaming<v1::UploadSuppressionsRequest>,
     ) -> Result<v1::UploadResult> {
         let (header, file) = header_and_file!(self, parts, upload_suppressions_request);
-        Ok(self.suppressions.upload(tenant, header, file).await?)
+        Ok(self.suppressions.upload(tenant, self.attributed(header), file).await?)
     }
 
     pub async fn upload_removals(
@@ -43,7 +43,7 @@ impl Call {
         mut parts: Streaming<v1::UploadRemovalsRequest>,
     ) -> Result<v1::UploadResult> {
         let (header, file) = header_and_file!(self, parts, upload_removals_request);
-        Ok(self.suppressions.upload_removals(tenant, header, file).await?)
+        Ok(self.suppressions.upload_removals(tenant, self.attributed(header), file).await?)
     }
 
     pub async fn upload_calls(
@@ -61,6 +61,6 @@ impl Call {
         mut parts: Streaming<v1::UploadExemptionsRequest>,
     ) -> Result<v1::UploadResult> {
         let (header, file) = header_and_file!(self, parts, upload_exemptions_request);
-        Ok(self.exemptions.upload(tenant, header, file).await?)
+        Ok(self.exemptions.upload(tenant, self.attributed(header), file).await?)
     }
 }

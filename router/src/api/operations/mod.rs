@@ -3,9 +3,11 @@
 //! The generated gRPC services and REST handlers call these methods, so an RPC without one does not compile. A method takes the
 //! tenant if the RPC is declared with one, and the request message. The services below make the decisions.
 
+mod attribution;
 mod audit;
 mod cluster;
 mod optouts;
+mod overview;
 mod policies;
 mod registries;
 mod reports;

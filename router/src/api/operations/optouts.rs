@@ -13,7 +13,7 @@ impl Call {
         tenant: TenantId,
         request: v1::AddSuppressionRequest,
     ) -> Result<v1::AddSuppressionResponse> {
-        Ok(self.suppressions.add(tenant, request).await?.into())
+        Ok(self.suppressions.add(tenant, self.attributed(request)).await?.into())
     }
 
     pub async fn remove_suppression(
@@ -21,7 +21,7 @@ impl Call {
         tenant: TenantId,
         request: v1::RemoveSuppressionRequest,
     ) -> Result<v1::RemoveSuppressionResponse> {
-        Ok(self.suppressions.remove(tenant, request).await?.into())
+        Ok(self.suppressions.remove(tenant, self.attributed(request)).await?.into())
     }
 
     pub async fn verify_suppression(
@@ -57,7 +57,7 @@ impl Call {
         tenant: TenantId,
         request: v1::ResolveReviewsRequest,
     ) -> Result<v1::ResolvedReviews> {
-        Ok(Reviews::new(self.suppressions.clone()).resolve(tenant, request, true).await?)
+        Ok(Reviews::new(self.suppressions.clone()).resolve(tenant, self.attributed(request), true).await?)
     }
 
     pub async fn dismiss_reviews(
@@ -65,11 +65,11 @@ impl Call {
         tenant: TenantId,
         request: v1::ResolveReviewsRequest,
     ) -> Result<v1::ResolvedReviews> {
-        Ok(Reviews::new(self.suppressions.clone()).resolve(tenant, request, false).await?)
+        Ok(Reviews::new(self.suppressions.clone()).resolve(tenant, self.attributed(request), false).await?)
     }
 
     pub async fn grant_exemption(&self, tenant: TenantId, request: v1::GrantExemptionRequest) -> Result<v1::Exemption> {
-        Ok(self.exemptions.grant(tenant, request).await?)
+        Ok(self.exemptions.grant(tenant, self.attributed(request)).await?)
     }
 
     pub async fn revoke_exemption(
@@ -77,7 +77,7 @@ impl Call {
         tenant: TenantId,
         request: v1::RevokeExemptionRequest,
     ) -> Result<v1::RevokeExemptionResponse> {
-        let revoked = self.exemptions.revoke(tenant, request).await?;
+        let revoked = self.exemptions.revoke(tenant, self.attributed(request)).await?;
         let mut notes = Vec::new();
         if revoked.revoked == 0 && self.principal()?.tenant.is_none() {
             let own = self.tenants.find(tenant)?;
@@ -114,7 +114,7 @@ impl Call {
     }
 
     pub async fn add_rule(&self, tenant: TenantId, request: v1::AddRuleRequest) -> Result<v1::Rule> {
-        let (known, rule) = self.rules.add(tenant, request).await?;
+        let (known, rule) = self.rules.add(tenant, self.attributed(request)).await?;
         Ok(catalog::rule_with_examples(&known.catalog, &rule))
     }
 

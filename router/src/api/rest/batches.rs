@@ -1,7 +1,6 @@
 //! Bulk writes of opt-outs and exemptions, with their REST responses.
 
 use axum::Json;
-use axum::extract::State as Shared;
 use axum::http::StatusCode;
 use dnc_core::failure::Invalid;
 use dnc_optouts::suppress::{BulkAnswer, BulkItem, Error, Outcome};
@@ -17,6 +16,7 @@ use super::openapi::{KeyHeader, TenantHeader};
 use super::problem::Problem;
 use super::read::{Body, Tenant};
 use super::write_id::WriteId;
+use crate::api::operations::Call;
 use crate::api::state::State;
 
 /// Malformed items that a problem names; its detail says how many there are.
@@ -95,13 +95,13 @@ pub fn routes() -> OpenApiRouter<State> {
     )
 )]
 pub async fn add(
-    Shared(state): Shared<State>,
+    call: Call,
     Tenant(tenant): Tenant,
     id: WriteId,
     Body(mut body): Body<BulkAddSuppressionsRequest>,
 ) -> Result<(StatusCode, Json<BulkShown>), Problem> {
     body.request_id = id.named(&body.request_id).map_err(Problem::in_body)?;
-    shown(state.suppressions.add_bulk(tenant, body), Of::Additions).await
+    shown(call.suppressions.add_bulk(tenant, call.attributed(body)), Of::Additions).await
 }
 
 /// Removes opt-outs in bulk.
@@ -118,13 +118,13 @@ pub async fn add(
     )
 )]
 pub async fn remove(
-    Shared(state): Shared<State>,
+    call: Call,
     Tenant(tenant): Tenant,
     id: WriteId,
     Body(mut body): Body<BulkRemoveSuppressionsRequest>,
 ) -> Result<(StatusCode, Json<BulkShown>), Problem> {
     body.request_id = id.named(&body.request_id).map_err(Problem::in_body)?;
-    shown(state.suppressions.remove_bulk(tenant, body), Of::Removals).await
+    shown(call.suppressions.remove_bulk(tenant, call.attributed(body)), Of::Removals).await
 }
 
 /// Grants exemptions in bulk, such as from a recurring file.
@@ -144,13 +144,13 @@ pub async fn remove(
     )
 )]
 pub async fn grant(
-    Shared(state): Shared<State>,
+    call: Call,
     Tenant(tenant): Tenant,
     id: WriteId,
     Body(mut body): Body<BulkGrantExemptionsRequest>,
 ) -> Result<(StatusCode, Json<BulkShown>), Problem> {
     body.request_id = id.named(&body.request_id).map_err(Problem::in_body)?;
-    shown(state.exemptions.grant_bulk(tenant, body), Of::Exemptions).await
+    shown(call.exemptions.grant_bulk(tenant, call.attributed(body)), Of::Exemptions).await
 }
 
 /// Revokes exemptions in bulk.
@@ -167,13 +167,13 @@ pub async fn grant(
     )
 )]
 pub async fn revoke(
-    Shared(state): Shared<State>,
+    call: Call,
     Tenant(tenant): Tenant,
     id: WriteId,
     Body(mut body): Body<BulkRevokeExemptionsRequest>,
 ) -> Result<(StatusCode, Json<BulkShown>), Problem> {
     body.request_id = id.named(&body.request_id).map_err(Problem::in_body)?;
-    shown(state.exemptions.revoke_bulk(tenant, body), Of::Exemptions).await
+    shown(call.exemptions.revoke_bulk(tenant, call.attributed(body)), Of::Exemptions).await
 }
 
 /// What became of a bulk, or why it was not done, with its malformed items.

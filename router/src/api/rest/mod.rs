@@ -30,6 +30,7 @@ mod registries;
 mod registry_body;
 mod report;
 mod scrub;
+mod session;
 mod socket;
 mod suppression_lists;
 mod sync;
@@ -133,6 +134,7 @@ fn long() -> Vec<OpenApiRouter<State>> {
         audit::long_routes(),
         events::routes(),
         socket::routes(),
+        session::routes(),
     ]
 }
 

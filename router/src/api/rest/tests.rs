@@ -7,6 +7,7 @@ mod document;
 mod idempotency;
 mod import;
 mod scrub;
+mod session;
 mod suppression;
 
 use dnc_proto::TENANT_KEY;

@@ -67,7 +67,7 @@ pub async fn upload_suppressions(
     body: Body,
 ) -> Result<(StatusCode, Json<v1::UploadResult>), Problem> {
     let file = receive(&call, &header.file_name, header.default_country, chunks(&headers, body)?).await;
-    respond(call.suppressions.upload(tenant, header, file.map_err(parameter_problem)?).await)
+    respond(call.suppressions.upload(tenant, call.attributed(header), file.map_err(parameter_problem)?).await)
 }
 
 /// Removes the opt-outs of the numbers in a file.
@@ -95,7 +95,7 @@ pub async fn upload_removals(
     body: Body,
 ) -> Result<(StatusCode, Json<v1::UploadResult>), Problem> {
     let file = receive(&call, &header.file_name, header.default_country, chunks(&headers, body)?).await;
-    respond(call.suppressions.upload_removals(tenant, header, file.map_err(parameter_problem)?).await)
+    respond(call.suppressions.upload_removals(tenant, call.attributed(header), file.map_err(parameter_problem)?).await)
 }
 
 /// Grants the exemptions in a file of up to 250,000 rows.
@@ -122,7 +122,7 @@ pub async fn upload_exemptions(
     body: Body,
 ) -> Result<(StatusCode, Json<v1::UploadResult>), Problem> {
     let file = receive(&call, &header.file_name, header.default_country, chunks(&headers, body)?).await;
-    respond(call.exemptions.upload(tenant, header, file.map_err(parameter_problem)?).await)
+    respond(call.exemptions.upload(tenant, call.attributed(header), file.map_err(parameter_problem)?).await)
 }
 
 /// Records the calls in a dialer's call log.

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use dnc_core::access::Role;
 use dnc_core::catalog::Catalog;
+use dnc_core::failure::MAX_ID_BYTES;
 use dnc_core::ids::TenantId;
 use dnc_core::tenant::DEFAULT_TENANT_ID;
 use serde::Deserialize;
@@ -55,6 +56,11 @@ impl TokenTenants {
         })
     }
 
+    /// The names in the token.
+    pub fn into_names(self) -> Vec<String> {
+        if let Self::OneOf(names) = self { names } else { Vec::new() }
+    }
+
     /// Whether the result of [`Self::choose`] can differ between requests.
     pub fn depends_on_request(&self) -> bool {
         match self {
@@ -85,6 +91,20 @@ impl Claims {
             .find_map(|name| self.find(name)?.as_str())
             .unwrap_or("nameless")
             .to_owned()
+    }
+
+    /// The user's readable name, if the token was issued to the console.
+    pub fn user(&self, options: &JwtOptions) -> Option<String> {
+        // Providers differ in the claim that names the client. An ID token may have only its audience.
+        let clients = ["azp", "client_id", "cid", "appid", "aud"].into_iter().find_map(|claim| self.names(claim))?;
+        if options.client_id.is_empty() || !clients.contains(&options.client_id.as_str()) {
+            return None;
+        }
+        let chosen = Some(options.subject_claim.as_str()).filter(|claim| *claim != "sub");
+        let mut claims = chosen.into_iter().chain(["email", "preferred_username", "upn", "name", "sub"]);
+        let is_usable = |name: &&str| (1..=MAX_ID_BYTES).contains(&name.len());
+        let name = claims.find_map(|claim| self.find(claim)?.as_str().map(str::trim).filter(is_usable));
+        Some(name.unwrap_or("nameless").to_owned())
     }
 
     /// Whether it reports an event, such as a logout (RFC 8417). Such a token has the issuer and audience of an access token.

@@ -95,18 +95,7 @@ impl PublicKeys {
             keys.read().await?;
             return Ok(keys);
         }
-        // One TLS library for the process; a second installation is the same one.
-        let _ = rustls::crypto::ring::default_provider().install_default();
-        let mut client = reqwest::Client::builder().https_only(true);
-        if !ca_file.as_os_str().is_empty() {
-            let certificates =
-                tokio::fs::read(ca_file).await.ok().and_then(|pem| Certificate::from_pem_bundle(&pem).ok());
-            let certificates =
-                certificates.filter(|all| !all.is_empty()).ok_or_else(|| BadJwks::CaFile(ca_file.into()))?;
-            client = certificates.into_iter().fold(client, reqwest::ClientBuilder::add_root_certificate);
-        }
-        let client = client.redirect(reqwest::redirect::Policy::none()).timeout(LIMIT).build()?;
-        Ok(Self::of(Source::Address { client, address: jwks.into() }))
+        Ok(Self::of(Source::Address { client: https_client(ca_file).await?, address: jwks.into() }))
     }
 
     /// None, wherever they will come from.
@@ -145,8 +134,7 @@ impl PublicKeys {
                             self.known.write().clear();
                         }
                         let keys = self.known.read().len();
-                        let causes = std::iter::successors(Some(&why as &dyn std::error::Error), |why| why.source());
-                        let error = causes.map(ToString::to_string).collect::<Vec<_>>().join(": ");
+                        let error = causes(&why);
                         warn!(
                             error,
                             keys, "failed to refresh the JWKS; previously loaded keys stay in use for up to 24 hours"
@@ -187,6 +175,24 @@ impl PublicKeys {
     }
 }
 
+/// A client for the identity provider. It also trusts the certificates in `ca_file`, unless that is empty.
+pub(super) async fn https_client(ca_file: &Path) -> Result<reqwest::Client, BadJwks> {
+    // One TLS library for the process; a second installation is the same one.
+    let _ = rustls::crypto::ring::default_provider().install_default();
+    let mut client = reqwest::Client::builder().https_only(true);
+    if !ca_file.as_os_str().is_empty() {
+        let certificates = tokio::fs::read(ca_file).await.ok().and_then(|pem| Certificate::from_pem_bundle(&pem).ok());
+        let certificates = certificates.filter(|all| !all.is_empty()).ok_or_else(|| BadJwks::CaFile(ca_file.into()))?;
+        client = certificates.into_iter().fold(client, reqwest::ClientBuilder::add_root_certificate);
+    }
+    Ok(client.redirect(reqwest::redirect::Policy::none()).timeout(LIMIT).build()?)
+}
+
+/// An error with all of its sources.
+pub(super) fn causes(error: &dyn std::error::Error) -> String {
+    std::iter::successors(Some(error), |why| why.source()).map(ToString::to_string).collect::<Vec<_>>().join(": ")
+}
+
 async fn read_file(file: &PathBuf) -> Result<Vec<u8>, BadJwks> {
     let unread = |why| BadJwks::File(file.clone(), why);
     let mut text = Vec::new();
@@ -196,7 +202,11 @@ async fn read_file(file: &PathBuf) -> Result<Vec<u8>, BadJwks> {
 }
 
 async fn fetch(client: &reqwest::Client, address: &str) -> Result<Vec<u8>, BadJwks> {
-    let mut response = client.get(address).send().await?.error_for_status()?;
+    body(client.get(address).send().await?.error_for_status()?).await
+}
+
+/// The body of a provider's response, up to a limit.
+pub(super) async fn body(mut response: reqwest::Response) -> Result<Vec<u8>, BadJwks> {
     let mut text = Vec::new();
     while let Some(piece) = response.chunk().await? {
         text.extend_from_slice(&piece);

@@ -2,10 +2,11 @@
 //!
 //! A token says who calls, for which tenant and in which of the six roles; after that it is a key like any other, but that nobody can
 //! take it back: it ends by itself, or with the key that it is signed with. [`keys`] are the public keys and where they come from,
-//! [`signature`] is how signatures are checked.
+//! [`signature`] is how signatures are checked, and [`oidc`] is how the console's users get their tokens.
 
 mod claims;
 mod keys;
+mod oidc;
 mod signature;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
@@ -22,6 +23,9 @@ use serde::{Deserialize, Serialize};
 pub use self::claims::TokenTenants;
 use self::claims::{Claims, parse_role};
 pub use self::keys::{BadJwks, PublicKey, PublicKeys};
+use self::oidc::Provider;
+pub use self::oidc::{Credentials, Endpoints, Grant, SignIn, SignInError};
+pub use super::identity::Identity;
 
 /// How much clocks may differ, milliseconds: so much later a token ends, and so much sooner it begins.
 const LEEWAY_MS: u64 = 10_000;
@@ -46,14 +50,23 @@ pub struct JwtOptions {
     pub fallback_tenant: String,
     /// The claim that identifies the user in the audit log.
     pub subject_claim: String,
-    /// A PEM file with further CA certificates for the `jwks` URL.
+    /// A PEM file with further CA certificates for the identity provider.
     pub ca_file: PathBuf,
+    /// The console's client ID at the identity provider. Setting it enables sign-in with OpenID Connect.
+    pub client_id: String,
+    /// A file with the client secret, if the provider requires one.
+    pub client_secret_file: PathBuf,
+    /// The scopes that a sign-in requests, separated by spaces.
+    pub scopes: String,
+    /// Further parameters of the authorization request, such as `audience` or `resource`.
+    pub authorization_params: BTreeMap<String, String>,
 }
 
 /// Knows callers by their tokens.
 pub struct Tokens {
     options: JwtOptions,
     keys: PublicKeys,
+    provider: Provider,
 }
 
 /// What a token says.
@@ -61,6 +74,8 @@ pub struct Tokens {
 pub struct Token {
     /// Who calls.
     pub subject: String,
+    /// The user's name, if the token was issued to the console.
+    pub user: Option<String>,
     /// What for.
     pub role: Role,
     /// Its further roles.
@@ -135,6 +150,10 @@ impl Default for JwtOptions {
             fallback_tenant: String::new(),
             subject_claim: "sub".into(),
             ca_file: PathBuf::new(),
+            client_id: String::new(),
+            client_secret_file: PathBuf::new(),
+            scopes: "openid profile email offline_access".into(),
+            authorization_params: BTreeMap::new(),
         }
     }
 }
@@ -144,6 +163,7 @@ impl JwtOptions {
     pub fn fault(&self) -> Option<&'static str> {
         let needed = [&self.issuer, &self.audience, &self.role_claim, &self.tenant_claim];
         match self.jwks.as_str() {
+            "" if !self.client_id.is_empty() => Some("client_id requires jwks to be set"),
             "" => None,
             address if address.starts_with("http://") => Some("jwks must be a file path or an https:// URL"),
             _ if needed.into_iter().any(String::is_empty) => {
@@ -152,6 +172,11 @@ impl JwtOptions {
             _ if self.role_map.values().any(|role| parse_role(role).is_none()) => Some(
                 "each value of role_map must be admin, compliance, telephony, security, operator or reader, optionally after whole-cluster:",
             ),
+            _ if self.client_id.is_empty() => None,
+            _ if !self.issuer.starts_with("https://") => Some("client_id requires issuer to be an https:// URL"),
+            _ if !self.client_secret_file.as_os_str().is_empty() && !self.client_secret_file.is_file() => {
+                Some("client_secret_file must be an existing file")
+            }
             _ => None,
         }
     }
@@ -163,7 +188,12 @@ impl Tokens {
     /// Knows callers by tokens that are signed with these keys.
     pub fn new(options: JwtOptions, keys: PublicKeys) -> Self {
         signature::install();
-        Self { options, keys }
+        Self { options, keys, provider: Provider::default() }
+    }
+
+    /// Sign-in with OpenID Connect, if it is configured.
+    pub fn sign_in(&self) -> Option<SignIn<'_>> {
+        (!self.options.client_id.is_empty()).then_some(SignIn(self))
     }
 
     /// Whether what a caller shows is meant as a token: no API key has a dot.
@@ -201,7 +231,8 @@ impl Tokens {
         let (roles, tenants) = claims.rights(&self.options)?;
         let (&role, other_roles) = roles.split_first().ok_or(BadToken::Role)?;
         let (subject, signed_by) = (claims.subject(&self.options), Arc::downgrade(&key));
-        Ok(Token { subject, role, other_roles: other_roles.into(), tenants, expires_ms, signed_by })
+        let user = claims.user(&self.options);
+        Ok(Token { subject, user, role, other_roles: other_roles.into(), tenants, expires_ms, signed_by })
     }
 }
 
@@ -267,6 +298,22 @@ mod tests {
             (Role::Compliance, of(&["east"]), "lead@example.com")
         );
         assert_eq!(read(&tokens, json!({"dnc_role": "admin"})).err(), Some(BadToken::Role), "only mapped names count");
+    }
+
+    #[test]
+    fn only_a_token_that_was_issued_to_the_console_has_a_user() {
+        let signer = Signer::new("a");
+        let mut tokens = testing::tokens(&[&signer]);
+        let user =
+            |tokens: &Tokens, more| tokens.read(signer.sign(&claims(more)).as_bytes(), NOW_MS).expect("good").user;
+        assert_eq!(user(&tokens, json!({"azp": ""})), None);
+        tokens.options.client_id = "dnc".into();
+        assert_eq!(user(&tokens, json!({"azp": "dialer"})), None, "a service's token has the same audience");
+        assert_eq!(user(&tokens, json!({})).as_deref(), Some("alice"), "an ID token");
+        let named = json!({"client_id": "dnc", "email": "alice@example.com", "name": "Alice"});
+        assert_eq!(user(&tokens, named.clone()).as_deref(), Some("alice@example.com"));
+        tokens.options.subject_claim = "name".into();
+        assert_eq!(user(&tokens, named).as_deref(), Some("Alice"));
     }
 
     #[test]
@@ -353,5 +400,11 @@ mod tests {
         assert_eq!(options("/keys.json", "login").fault(), None);
         assert!(options("/keys.json", "").fault().is_some());
         assert!(options("http://login/keys", "login").fault().is_some());
+        let console = |jwks, issuer| JwtOptions { client_id: "console".into(), ..options(jwks, issuer) };
+        assert_eq!(console("/keys.json", "https://login").fault(), None);
+        assert!(console("", "https://login").fault().is_some());
+        assert!(console("/keys.json", "login").fault().is_some());
+        let secret = JwtOptions { client_secret_file: "/nowhere".into(), ..console("/keys.json", "https://login") };
+        assert!(secret.fault().is_some());
     }
 }

@@ -1,0 +1,321 @@
+//! The router's part in the console's sign-in: OpenID Connect, authorization code flow with PKCE.
+//!
+//! The browser makes the verifier and the state, and keeps the tokens. The router only relays requests to the endpoints of the
+//! configured issuer, so the console connects to nothing but the router, and a client secret stays on the server. It stores no session.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use dnc_clock::now_ms;
+use dnc_core::failure::{Failure, Kind};
+use parking_lot::Mutex;
+use reqwest::header::{ACCEPT, CONTENT_TYPE};
+use reqwest::{Client, RequestBuilder, StatusCode};
+use serde::Deserialize;
+use tokio::sync::{OnceCell, Semaphore};
+use tokio::time::Instant;
+
+use super::keys::{body, causes, https_client};
+use super::{BadToken, Tokens};
+
+/// How long the provider's metadata is reused.
+const METADATA_TTL: Duration = Duration::from_secs(300);
+/// Concurrent requests to the provider. Clients need no key to cause them.
+const MAX_REQUESTS: usize = 64;
+/// The characters of a provider's error that are passed on.
+const MAX_ERROR_CHARS: usize = 300;
+
+/// The connection to the identity provider.
+pub(super) struct Provider {
+    client: OnceCell<Client>,
+    metadata: Mutex<Option<(Instant, Arc<Metadata>)>>,
+    requests: Semaphore,
+}
+
+/// The operations of a sign-in.
+pub struct SignIn<'a>(pub(super) &'a Tokens);
+
+/// What a browser needs to start and to end a sign-in.
+#[derive(Debug)]
+pub struct Endpoints {
+    /// The provider's sign-in page.
+    pub authorization: String,
+    /// The query parameters for that page, except those that the browser makes.
+    pub parameters: BTreeMap<String, String>,
+    /// The provider's sign-out page, if it has one.
+    pub end_session: Option<String>,
+}
+
+/// What is exchanged for tokens.
+pub enum Grant<'a> {
+    /// The result of a sign-in.
+    Code {
+        /// The authorization code.
+        code: &'a str,
+        /// The PKCE verifier.
+        verifier: &'a str,
+        /// The address that received the code.
+        redirect_uri: &'a str,
+    },
+    /// A refresh token.
+    Refresh(&'a str),
+}
+
+/// The tokens of a sign-in.
+pub struct Credentials {
+    /// A token that this router accepts.
+    pub token: String,
+    /// The seconds for which it does.
+    pub expires_in_s: u64,
+    /// For renewal.
+    pub refresh_token: Option<String>,
+    /// For sign-out.
+    pub id_token: Option<String>,
+}
+
+/// Why a sign-in failed.
+#[derive(Debug, thiserror::Error)]
+pub enum SignInError {
+    /// The provider is down, or the settings are wrong.
+    #[error("cannot use the identity provider: {0}")]
+    Provider(String),
+    /// The provider rejected the code, the refresh token or the client.
+    #[error("the identity provider rejected the request: {0}")]
+    Rejected(String),
+    /// The provider's tokens are not valid here.
+    #[error("the identity provider signed you in, but {0}")]
+    Token(BadToken),
+    /// Too many requests to the provider are in flight.
+    #[error("too many sign-ins are in progress; retry shortly")]
+    Busy,
+}
+
+/// OpenID Connect Discovery 1.0, section 3.
+#[derive(Deserialize)]
+struct Metadata {
+    issuer: String,
+    authorization_endpoint: String,
+    token_endpoint: String,
+    end_session_endpoint: Option<String>,
+    revocation_endpoint: Option<String>,
+    token_endpoint_auth_methods_supported: Option<Vec<String>>,
+}
+
+#[derive(Deserialize)]
+struct TokenResponse {
+    access_token: String,
+    refresh_token: Option<String>,
+    id_token: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct ErrorResponse {
+    error: String,
+    #[serde(default)]
+    error_description: String,
+}
+
+impl Default for Provider {
+    fn default() -> Self {
+        Self { client: OnceCell::new(), metadata: Mutex::default(), requests: Semaphore::new(MAX_REQUESTS) }
+    }
+}
+
+// === impl SignIn ===
+
+impl SignIn<'_> {
+    /// Where the browser goes to sign in and out.
+    pub async fn endpoints(&self) -> Result<Endpoints, SignInError> {
+        let (metadata, options) = (self.metadata().await?, &self.0.options);
+        let mut parameters = options.authorization_params.clone();
+        parameters.extend([("client_id".into(), options.client_id.clone()), ("scope".into(), options.scopes.clone())]);
+        let (authorization, end_session) =
+            (metadata.authorization_endpoint.clone(), metadata.end_session_endpoint.clone());
+        Ok(Endpoints { authorization, parameters, end_session })
+    }
+
+    /// Exchanges a code or a refresh token for tokens.
+    pub async fn exchange(&self, grant: Grant<'_>) -> Result<Credentials, SignInError> {
+        let fields = match grant {
+            Grant::Code { code, verifier, redirect_uri } => vec![
+                ("grant_type", "authorization_code"),
+                ("code", code),
+                ("code_verifier", verifier),
+                ("redirect_uri", redirect_uri),
+            ],
+            Grant::Refresh(token) => vec![("grant_type", "refresh_token"), ("refresh_token", token)],
+        };
+        let metadata = self.metadata().await?;
+        let response = self.post(&metadata, &metadata.token_endpoint, fields).await?;
+        let response = serde_json::from_slice(&response).map_err(|_| unusable("its token response is malformed"))?;
+        self.accept(response, now_ms()).map_err(SignInError::Token)
+    }
+
+    /// Revokes a refresh token (RFC 7009), if the provider supports that.
+    pub async fn revoke(&self, refresh_token: &str) -> Result<(), SignInError> {
+        let metadata = self.metadata().await?;
+        let Some(endpoint) = &metadata.revocation_endpoint else { return Ok(()) };
+        let fields = vec![("token", refresh_token), ("token_type_hint", "refresh_token")];
+        self.post(&metadata, endpoint, fields).await.map(drop)
+    }
+
+    /// Uses the access token. If that is opaque or for another API, uses the ID token, which passes only if `audience` is the client ID.
+    fn accept(&self, response: TokenResponse, now_ms: u64) -> Result<Credentials, BadToken> {
+        let TokenResponse { access_token, refresh_token, id_token } = response;
+        let read = |text: &String| self.0.read(text.as_bytes(), now_ms).map(|token| (text.clone(), token.expires_ms));
+        let (token, expires_ms) = match (read(&access_token), &id_token) {
+            (Err(BadToken::Form | BadToken::Elsewhere | BadToken::Signature | BadToken::Signer), Some(id_token)) => {
+                read(id_token)?
+            }
+            (result, _) => result?,
+        };
+        let expires_in_s = expires_ms.saturating_sub(now_ms + super::LEEWAY_MS) / 1_000;
+        Ok(Credentials { token, expires_in_s, refresh_token, id_token })
+    }
+
+    async fn metadata(&self) -> Result<Arc<Metadata>, SignInError> {
+        let cached = self.0.provider.metadata.lock().clone();
+        if let Some((_, metadata)) = cached.filter(|(read_at, _)| read_at.elapsed() < METADATA_TTL) {
+            return Ok(metadata);
+        }
+        let issuer = &self.0.options.issuer;
+        let url = format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'));
+        let (status, text) = self.send(self.client().await?.get(&url)).await?;
+        let metadata = serde_json::from_slice::<Metadata>(&text).ok().filter(|_| status.is_success());
+        let metadata =
+            metadata.ok_or_else(|| unusable(format!("{url} returned no OpenID configuration ({status})")))?;
+        let metadata = Arc::new(metadata.validated(issuer)?);
+        *self.0.provider.metadata.lock() = Some((Instant::now(), Arc::clone(&metadata)));
+        Ok(metadata)
+    }
+
+    /// Sends a form as the console's client.
+    async fn post(&self, metadata: &Metadata, url: &str, fields: Vec<(&str, &str)>) -> Result<Vec<u8>, SignInError> {
+        let (id, secret) = (self.0.options.client_id.as_str(), self.client_secret().await?);
+        let (mut request, mut fields) = (self.client().await?.post(url), fields);
+        match &secret {
+            Some(secret) if metadata.takes_basic_auth() => {
+                let encoded = |text: &str| form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>();
+                request = request.basic_auth(encoded(id), Some(encoded(secret)));
+            }
+            Some(secret) => fields.extend([("client_id", id), ("client_secret", secret)]),
+            None => fields.push(("client_id", id)),
+        }
+        let form = form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish();
+        let (status, text) =
+            self.send(request.header(CONTENT_TYPE, "application/x-www-form-urlencoded").body(form)).await?;
+        match (status, serde_json::from_slice::<ErrorResponse>(&text)) {
+            _ if status.is_success() => Ok(text),
+            (StatusCode::BAD_REQUEST | StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN, Ok(why)) => {
+                let message = format!("{} {}", why.error, why.error_description);
+                Err(SignInError::Rejected(message.trim().chars().take(MAX_ERROR_CHARS).collect()))
+            }
+            _ => Err(unusable(format!("it returned {status}"))),
+        }
+    }
+
+    async fn send(&self, request: RequestBuilder) -> Result<(StatusCode, Vec<u8>), SignInError> {
+        let _permit = self.0.provider.requests.try_acquire().map_err(|_| SignInError::Busy)?;
+        let response = request.header(ACCEPT, "application/json").send().await.map_err(|why| unusable(causes(&why)))?;
+        Ok((response.status(), body(response).await.map_err(|_| unusable("its response is incomplete or too large"))?))
+    }
+
+    async fn client(&self) -> Result<&Client, SignInError> {
+        let client = self.0.provider.client.get_or_try_init(|| https_client(&self.0.options.ca_file)).await;
+        client.map_err(|why| unusable(causes(&why)))
+    }
+
+    /// Read for each request, so that it can be rotated without a restart.
+    async fn client_secret(&self) -> Result<Option<String>, SignInError> {
+        let file = &self.0.options.client_secret_file;
+        if file.as_os_str().is_empty() {
+            return Ok(None);
+        }
+        let text = tokio::fs::read_to_string(file).await;
+        Ok(Some(text.map_err(|why| unusable(format!("cannot read jwt.client_secret_file: {why}")))?.trim().to_owned()))
+    }
+}
+
+// === impl Metadata ===
+
+impl Metadata {
+    fn validated(self, issuer: &str) -> Result<Self, SignInError> {
+        if self.issuer != issuer {
+            let other: String = self.issuer.chars().take(MAX_ERROR_CHARS).collect();
+            return Err(unusable(format!("its issuer is {other}, but jwt.issuer is {issuer}")));
+        }
+        // The browser navigates to these.
+        let pages = [Some(&self.authorization_endpoint), self.end_session_endpoint.as_ref()];
+        if !pages.into_iter().flatten().all(|page| page.starts_with("https://")) {
+            return Err(unusable("its sign-in and sign-out pages must use https"));
+        }
+        Ok(self)
+    }
+
+    fn takes_basic_auth(&self) -> bool {
+        let methods = self.token_endpoint_auth_methods_supported.as_ref();
+        methods.is_none_or(|methods| methods.iter().any(|method| method == "client_secret_basic"))
+    }
+}
+
+fn unusable(why: impl Into<String>) -> SignInError {
+    SignInError::Provider(why.into())
+}
+
+impl Failure for SignInError {
+    fn kind(&self) -> Kind {
+        match self {
+            Self::Provider(_) | Self::Token(BadToken::NotYet | BadToken::Signer) => Kind::Unavailable,
+            Self::Rejected(_) => Kind::Invalid,
+            Self::Token(_) => Kind::Forbidden,
+            Self::Busy => Kind::Exhausted,
+        }
+    }
+
+    fn retry_after(&self) -> Option<Duration> {
+        matches!(self, Self::Busy).then_some(Duration::from_secs(1))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::super::testing::{self, Signer};
+    use super::*;
+
+    #[test]
+    fn the_id_token_stands_in_only_for_an_access_token_that_is_not_for_this_api() {
+        let signer = Signer::new("a");
+        let tokens = testing::tokens(&[&signer]);
+        let sign = |aud, role| signer.sign(&json!({"iss": "login", "aud": aud, "exp": 1_300, "dnc_role": role}));
+        let accept = |access_token: &str, id_token: &str| {
+            let response = TokenResponse {
+                access_token: access_token.into(),
+                refresh_token: None,
+                id_token: Some(id_token.into()),
+            };
+            SignIn(&tokens).accept(response, 1_000_000).map(|it| (it.token, it.expires_in_s))
+        };
+        let (reader, admin) = (sign("dnc", "reader"), sign("dnc", "admin"));
+        assert_eq!(accept(&reader, &admin), Ok((reader.clone(), 300)));
+        assert_eq!(accept("opaque", &reader), Ok((reader.clone(), 300)));
+        assert_eq!(accept(&sign("mail", "admin"), &reader), Ok((reader, 300)));
+        assert_eq!(accept(&sign("dnc", "guest"), &admin), Err(BadToken::Role));
+        assert_eq!(accept("opaque", &sign("console", "admin")), Err(BadToken::Elsewhere));
+    }
+
+    #[test]
+    fn metadata_of_another_issuer_or_with_a_page_without_tls_is_rejected() {
+        let validate = |issuer: &str, page: &str| {
+            let metadata =
+                json!({"issuer": issuer, "authorization_endpoint": page, "token_endpoint": "https://login/t"});
+            let metadata: Metadata = serde_json::from_value(metadata).expect("metadata");
+            metadata.validated("https://login").map(drop).map_err(|why| why.to_string())
+        };
+        assert_eq!(validate("https://login", "https://login/auth"), Ok(()));
+        assert!(validate("https://login/", "https://login/auth").is_err_and(|why| why.contains("jwt.issuer")));
+        assert!(validate("https://login", "http://login/auth").is_err_and(|why| why.contains("https")));
+    }
+}

@@ -1,0 +1,60 @@
+//! The name that a change is recorded under. A user who signed in through the identity provider cannot choose it.
+//!
+//! Other clients can: a dialer names the agent who took the request. So can the rows of an imported file, which describe the past.
+
+use dnc_pipeline::Session;
+use dnc_proto::v1;
+
+use super::Call;
+
+/// A request that names who makes a change.
+pub trait Attributed {
+    /// The fields with that name.
+    fn names(&mut self) -> impl Iterator<Item = &mut String>;
+}
+
+impl Call {
+    /// The request, in the name of the signed-in user if there is one.
+    pub fn attributed<R: Attributed>(&self, mut request: R) -> R {
+        if let Some(user) = self.ticket.session().and_then(Session::user) {
+            request.names().for_each(|name| user.clone_into(name));
+        }
+        request
+    }
+}
+
+macro_rules! attributed {
+    ($($request:ident.$field:ident),* $(,)?) => {$(
+        impl Attributed for v1::$request {
+            fn names(&mut self) -> impl Iterator<Item = &mut String> {
+                std::iter::once(&mut self.$field)
+            }
+        }
+    )*};
+}
+
+attributed!(
+    AddSuppressionRequest.added_by,
+    RemoveSuppressionRequest.removed_by,
+    BulkRemoveSuppressionsRequest.removed_by,
+    UploadSuppressionsHeader.added_by,
+    UploadRemovalsHeader.removed_by,
+    GrantExemptionRequest.granted_by,
+    RevokeExemptionRequest.revoked_by,
+    BulkRevokeExemptionsRequest.revoked_by,
+    UploadExemptionsHeader.granted_by,
+    AddRuleRequest.author,
+    ResolveReviewsRequest.reviewed_by,
+);
+
+impl Attributed for v1::BulkAddSuppressionsRequest {
+    fn names(&mut self) -> impl Iterator<Item = &mut String> {
+        self.items.iter_mut().flat_map(Attributed::names)
+    }
+}
+
+impl Attributed for v1::BulkGrantExemptionsRequest {
+    fn names(&mut self) -> impl Iterator<Item = &mut String> {
+        self.items.iter_mut().flat_map(Attributed::names)
+    }
+}
