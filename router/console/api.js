@@ -1,6 +1,7 @@
 // Requests to the router's public API, each with a deadline.
 
 import { session } from './session.js';
+import { sentence } from './words.js';
 
 /** A request that failed, in words for people. */
 export class Failure extends Error {
@@ -20,7 +21,9 @@ let unsettled = { write: '', key: '' };
  * @param {string} route @param {RequestOptions} options @param {(answer: Response) => Promise<T>} read
  */
 export async function request(route, options, read) {
-  const { path = {}, query = {}, json, signal, seconds = 15, key = session.key } = options;
+  const { path = {}, query = {}, json, signal, seconds = 15 } = options;
+  if (options.key === undefined && session.sso) await session.renew(seconds);
+  const { key = session.key, tenant = session.tenant } = options;
   const [method, pattern] = route.split(' ');
   const url = new URL(
     pattern.replace(/{(\w+)}/g, (_, name) => encodeURIComponent(path[name])),
@@ -32,10 +35,10 @@ export async function request(route, options, read) {
 
   const headers = new Headers(options.headers);
   if (key) headers.set('authorization', `Bearer ${key}`);
-  if (session.tenant) headers.set('x-dnc-tenant', session.tenant);
+  if (tenant) headers.set('x-dnc-tenant', tenant);
   if (json) headers.set('content-type', 'application/json');
   if (writes) {
-    const write = [session.tenant, method, url, json && body].join();
+    const write = [tenant, method, url, json && body].join();
     if (unsettled.write !== write) unsettled = { write, key: crypto.getRandomValues(new Uint32Array(4)).join('-') };
     if (options.idempotent) headers.set('idempotency-key', unsettled.key);
   }
@@ -46,7 +49,7 @@ export async function request(route, options, read) {
     const answer = await (options.progress
       ? upload(method, url, headers, /** @type {Blob} */ (body), ends, options.progress)
       : fetch(url, { method, headers, body, signal: ends, cache: 'no-store', redirect: 'error' }));
-    if (answer.status === 401 && key === session.key) session.refused();
+    if (answer.status === 401 && options.key === undefined && key === session.key) session.refused(writes);
     if (!answer.ok) throw await refusal(answer);
     const value = await read(answer);
     // A 207 has items that are still open.
@@ -55,7 +58,7 @@ export async function request(route, options, read) {
   } catch (error) {
     if (error instanceof Failure) throw error;
     const what = deadline.aborted ? `The server did not respond within ${seconds} s.` : 'The server did not respond.';
-    throw new Failure(writes ? `${what} The change may or may not have been saved.` : what);
+    throw new Failure(writes ? `${what} The change may or may not have been saved. Try again.` : `${what} Try again.`);
   }
 }
 
@@ -90,10 +93,7 @@ function upload(method, url, headers, body, signal, progress) {
 /** @param {Response} answer */
 async function refusal(answer) {
   const problem = { ...(await answer.json().catch(() => ({}))), status: answer.status };
-  // Messages about files name parameters, which are fields here.
-  const detail =
-    problem.detail?.replace(/`?(--)?csv[-_]column`?/g, '"Phone columns"').replace('--time-zone ', '') ??
-    `the server returned status ${answer.status}`;
-  const lead = problem.code === 'not-allowed' ? 'Your key does not allow this' : (problem.title ?? 'Request failed');
-  return new Failure(`${lead}: ${detail}.`, problem);
+  const detail = sentence(problem.detail ?? `the server returned status ${answer.status}`);
+  const isDenied = problem.code === 'not-allowed' && problem.detail.includes('permission');
+  return new Failure(isDenied ? `Your role does not allow this. Ask your administrator. ${detail}` : detail, problem);
 }

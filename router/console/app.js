@@ -1,124 +1,156 @@
-// The frame around the pages: navigation, signing in, the tenant.
+// Starts the console: finds out who is signed in, and opens the page of the address.
 
-import { call } from './api.js';
+import { call, Failure } from './api.js';
+import { navigation } from './navigation.js';
 import { isHeld, Page } from './page.js';
-import access from './pages/access/index.js';
-import check from './pages/check/index.js';
-import cluster from './pages/cluster/index.js';
-import lists from './pages/lists/index.js';
-import live from './pages/live/index.js';
-import optOuts from './pages/opt-outs/index.js';
-import proof from './pages/proof/index.js';
-import scrub from './pages/scrub/index.js';
-import signIn from './pages/sign-in.js';
-import { remember, session } from './session.js';
-import { button, html, options, render } from './ui.js';
+import { resolve } from './routes.js';
+import { may, remember, session } from './session.js';
+import { endSignIn, finishSignIn, startSignIn } from './sso.js';
+import { askOtherTabs, onSignOutElsewhere, signOutOtherTabs } from './tabs.js';
+import { button, html, note, render, row } from './ui.js';
 
-/** @type {[address: string, title: string, open: (page: Page) => () => unknown][]} */
-const PAGES = [
-  ['#/', 'May I call?', check],
-  ['#/scrub', 'Scrub', scrub],
-  ['#/lists', 'Lists', lists],
-  ['#/opt-outs', 'Opt-outs', optOuts],
-  ['#/cluster', 'Cluster', cluster],
-  ['#/live', 'Live', live],
-  ['#/proof', 'Proof', proof],
-  ['#/keys', 'Keys and tenants', access],
-];
-
-let locked = false;
+/** Why the sign-in page is shown; undefined while it is not. @type {string | undefined} */
+let locked;
 let visit = new AbortController();
 const frame = new Page(new AbortController().signal, () => drawHeader());
-/** Asking for the tenants also finds out whether the router wants a key. */
-const tenants = frame.task((signal) => call('GET /api/v1/dnc/tenants', { signal, seconds: 5 }));
+const tenants = frame.task(async (signal) => {
+  if (!may('cluster-wide', 'dnc:read')) return session.info?.user?.tenants ?? [];
+  return (await call('GET /api/v1/dnc/tenants', { signal, seconds: 5 })).tenants.map(({ name }) => name);
+});
 const header = document.body.appendChild(document.createElement('header'));
 let main = document.body.appendChild(document.createElement('main'));
 
-const current = () => PAGES.find(([address]) => address === location.hash) ?? PAGES[0];
+function drawHeader() {
+  const isOpen = locked === undefined && session.info;
+  document.body.classList.toggle('locked', !isOpen);
+  const actions = { changed: () => show(), signIn: () => lock(''), signOut };
+  render(isOpen ? navigation(tenants.value ?? [], actions) : '', header);
+}
 
-/** Opens the page of the address anew: nothing stays of another page, key or tenant. @param {string} why */
-function show(why = '') {
+/**
+ * Replaces the page: nothing stays of another page, key or tenant.
+ * @param {string} title @param {unknown} heading @param {() => Promise<(page: Page) => () => unknown>} load
+ */
+async function open(title, heading, load) {
   visit.abort();
-  visit = new AbortController();
+  const { signal } = (visit = new AbortController());
   const root = document.createElement('main');
+  // The old page stays until the new one's code is here, but not its results.
+  main.querySelectorAll(':scope > :not(.heading)').forEach((it) => it.remove());
+  const start = await load().catch(() => () => unreachable('This page could not be loaded.'));
+  if (signal.aborted) return;
   main.replaceWith(root);
   main = root;
-  const title = locked ? 'Sign in' : current()[1];
   document.title = `${title} · dnc`;
 
   let due = false;
   const draw = () => {
     due = false;
-    render(html`<h1 tabindex="-1">${title}</h1>${view()}`, root);
+    render(html`<div class="heading"><h1 tabindex="-1">${title}</h1>${heading}</div>${view()}`, root);
   };
-  const page = new Page(visit.signal, () => {
-    if (!due) queueMicrotask(draw);
-    due = true;
-  });
-  const view = locked ? signIn(page, why, enter) : current()[2](page);
+  const view = start(
+    new Page(signal, () => {
+      if (!due) queueMicrotask(draw);
+      due = true;
+    }),
+  );
   draw();
   drawHeader();
+  scrollTo(0, 0);
+  /** @type {HTMLElement} */ (main.querySelector('[autofocus]') ?? main.querySelector('h1')).focus();
 }
 
-function focus() {
-  /** @type {HTMLElement} */ (main.querySelector('[autofocus]') ?? main.firstElementChild).focus();
+const unreachable = (/** @type {string} */ what) => () =>
+  note(
+    'bad',
+    `${what} Check your network connection. If it keeps failing, tell the person who runs dnc.`,
+    row(button('Try again', () => location.reload())),
+  );
+
+function show() {
+  if (locked !== undefined) {
+    const why = locked;
+    return open('Sign in to dnc', '', async () => {
+      const { default: signIn } = await import('./pages/sign-in.js');
+      return (page) => signIn(page, why, enter);
+    });
+  }
+  const { entry, view } = resolve(location.hash);
+  if (view.path !== (location.hash || '#/')) history.replaceState(null, '', view.path);
+  const tab = (/** @type {View} */ it) =>
+    html`<a href=${it.path} aria-current=${it.path === view.path ? 'page' : 'false'}>${it.tab}</a>`;
+  const heading = [
+    entry.about && html`<p class="hint">${entry.about}</p>`,
+    entry.views.length > 1 ? html`<nav class="tabs" aria-label=${entry.title}>${entry.views.map(tab)}</nav>` : '',
+  ];
+  return open(entry.title, heading, async () => (await view.load()).default);
 }
 
-async function enter() {
-  locked = false;
+/** Opens the console for a valid key, or for a router that needs none. @param {Api.SessionInfo} info */
+async function enter(info) {
+  [session.info, locked] = [info, undefined];
   await tenants.run();
-  if (locked) return;
+  if (locked !== undefined) return;
+  const names = tenants.value ?? [];
   // A cluster can require every request to name its tenant.
-  if (!session.tenant && tenants.value) remember(session.key, 'default');
+  if (names.length && !names.includes(session.tenant))
+    remember({ tenant: names.includes('default') ? 'default' : names[0] });
   show();
-  focus();
 }
 
-/** Who has to sign in again goes on for the same tenant. @param {string} why */
-function leave(why = '') {
-  remember('', why && session.tenant);
-  locked = true;
-  show(why);
-  focus();
+/** A user who has to sign in again continues with the same tenant. @param {string} why */
+function lock(why) {
+  remember({ key: '', sso: undefined, name: '', tenant: why && session.tenant });
+  session.handover = '';
+  if (session.info) session.info.user = undefined;
+  locked = why;
+  drawHeader();
+  show();
 }
 
-function chooser() {
-  const choose = (/** @type {Event} */ event) => {
-    remember(session.key, /** @type {HTMLInputElement} */ (event.target).value.trim());
-    show();
-  };
-  const names = tenants.value?.tenants.map(({ name }) => name);
-  const chosen = session.tenant || 'default';
-  // A key that may not list tenants can still be one that may name them. No answer stands beside half a name.
-  return html`<label>Tenant${
-    names
-      ? html`<select @change=${choose}>${options([...new Set([...names, chosen])], chosen)}</select>`
-      : html`<input .value=${session.tenant} placeholder="your key's tenant" @change=${choose}
-          @input=${() => (main.hidden = true)} @blur=${() => (main.hidden = false)} />`
-  }</label>`;
+async function signOut() {
+  const { sso } = session;
+  signOutOtherTabs();
+  history.replaceState(null, '', '/');
+  lock('');
+  if (!sso) return;
+  await endSignIn(sso).catch(() => lock("You are signed out of dnc, but not of your company's sign-in page."));
 }
 
-function drawHeader() {
-  const link = (/** @type {typeof PAGES[0]} */ [address, title]) =>
-    html`<a href=${address} aria-current=${address === current()[0] ? 'page' : 'false'}>${title}</a>`;
-  const inside = html`<nav aria-label="Pages">${PAGES.map(link)}</nav>
-    <div class="row">${chooser()}${session.key ? button('Sign out', () => leave()) : ''}</div>`;
-  render(html`<b class="brand"><img src="/console/icon.svg" alt="" />dnc</b>${locked ? '' : inside}`, header);
+async function start() {
+  const failure = await finishSignIn().catch((/** @type {Failure} */ error) => error.message);
+  let info = await call('GET /api/v1/session');
+  const offer = !info.user && !failure && !session.key && info.authentication_required && (await askOtherTabs());
+  if (offer) {
+    remember({ key: offer.key, tenant: offer.tenant });
+    if (offer.key) info = await call('GET /api/v1/session');
+    else await startSignIn().catch(() => {});
+  }
+  session.info = info;
+  if (!info.user && (failure || info.authentication_required)) return lock(failure || (session.key && ended()));
+  if (!info.user) remember({ key: '', sso: undefined });
+  return enter(info);
 }
 
-session.refused = () => {
-  if (!locked) leave(session.key && 'Your API key is no longer valid. Sign in again.');
+const ended = () =>
+  session.sso ? 'Your session has ended. Sign in again.' : 'Your API key is no longer valid. Sign in again.';
+
+session.refused = (wasWrite) => {
+  if (locked === undefined) lock(`${session.key && ended()}${wasWrite ? ' Your last change was not saved.' : ''}`);
 };
+onSignOutElsewhere(() => session.key && lock(''));
 addEventListener('tenants-changed', () => tenants.refresh());
 addEventListener('hashchange', ({ oldURL }) => {
-  if (isHeld()) return history.replaceState(null, '', oldURL);
-  show();
-  focus();
+  if (isHeld()) history.replaceState(null, '', oldURL);
+  else if (session.info) show();
 });
-// A file that is dropped beside its place would replace the console.
+// A file that is dropped next to its drop zone would replace the console.
 for (const type of ['dragover', 'drop']) {
   addEventListener(type, (event) => {
     if (/** @type {DragEvent} */ (event).dataTransfer?.types.includes('Files')) event.preventDefault();
   });
 }
-enter();
+start().catch((error) => {
+  if (!(error instanceof Failure)) throw error;
+  open('dnc is not available', '', async () => () => unreachable(error.message));
+});

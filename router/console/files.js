@@ -1,6 +1,7 @@
 // Files that come and go.
 
 import { request } from './api.js';
+import { icon } from './icons.js';
 import { html } from './ui.js';
 
 /** @param {string} name @param {BlobPart} content */
@@ -19,14 +20,19 @@ export function download(name, route, options) {
   });
 }
 
-/** A place to drop files on, or to choose them. @param {string} text @param {File[]} files @param {(files: File[]) => void} take */
+/**
+ * A place to drop files on, or to choose them. It must be inside a form.
+ * @param {string} text @param {File[]} files @param {(files: File[], form: HTMLFormElement) => void} take
+ */
 export function dropZone(text, files, take) {
   const chosen = (/** @type {Event} */ event) => {
     const input = /** @type {HTMLInputElement} */ (event.target);
     const given = [...((event instanceof DragEvent ? event.dataTransfer : input)?.files ?? [])];
     if (event.type === 'change') input.value = '';
-    if (given.length) take(given);
+    if (given.length) take(given, /** @type {HTMLFormElement} */ (input.closest('form')));
   };
-  return html`<label class="drop" @drop=${chosen}>${text}<b>${files.map(({ name }) => name).join(', ')}</b>
+  const names = files.length > 3 ? `${files.length} files` : files.map(({ name }) => name).join(', ');
+  return html`<label class="drop" @drop=${chosen}>${icon(files.length ? 'document' : 'upload')}
+    <b>${names || 'Drop a file here, or choose one'}</b>${text}
     <input class="unseen" type="file" multiple @change=${chosen} /></label>`;
 }

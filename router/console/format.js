@@ -1,17 +1,42 @@
-// Figures and times for people. Times are UTC, as are the days of lists and reports.
+// Numbers, dates and times for people. Times are in the viewer's time zone, with UTC on hover.
+
+import { html } from '/console/vendor/lit-html.js';
 
 export const DAY_MS = 86_400_000;
+
+/** The viewer's IANA time zone. */
+export const ZONE = Intl.DateTimeFormat().resolvedOptions().timeZone;
 
 /** @type {(value: number | null | undefined) => string} */
 export const count = (value) => value?.toLocaleString('en-US', { maximumFractionDigits: value < 100 ? 2 : 0 }) ?? '–';
 
-/** @type {(value: number, what: string) => string} */
-export const some = (value, what) => `${count(value)} ${what}${value === 1 ? '' : 's'}`;
+/** @type {(value: number, one: string, many?: string) => string} */
+export const some = (value, one, many = `${one}s`) => `${count(value)} ${value === 1 ? one : many}`;
 
-/** @type {(at: string | null | undefined) => string} */
-export const time = (at) => (at ? `${at.slice(0, 10)} ${at.slice(11, 19)} UTC` : '–');
+/** (201) 555-0100 for a North American number in E.164; any other text is unchanged. @type {(number: string | null | undefined) => string} */
+export const phone = (number) => number?.replace(/^\+1(\d{3})(\d{3})(\d{4})$/, '($1) $2-$3') ?? '';
 
-/** @type {(daysAgo?: number) => string} */
+/** @type {(at: string | number | Date, options: Intl.DateTimeFormatOptions) => string} */
+export const formatted = (at, options) => new Date(at).toLocaleString('en-US', options).replaceAll('\u202f', ' ');
+
+/** @type {(at: string | number, timeZone?: string) => string} */
+export const clock = (at, timeZone) =>
+  formatted(at, { hour: 'numeric', minute: '2-digit', timeZoneName: 'short', timeZone });
+
+/** @type {(at: string) => string} */
+export const timeText = (at) => `${formatted(at, { dateStyle: 'medium' })}, ${clock(at)}`;
+
+/** @type {(at: string | null | undefined) => unknown} */
+export function time(at) {
+  if (!at) return '–';
+  const utc = new Date(at).toISOString();
+  return html`<time datetime=${utc} title="${utc.slice(0, 10)} ${utc.slice(11, 19)} UTC">${timeText(at)}</time>`;
+}
+
+/** A calendar date, such as that of a list. It is the same in every time zone. @type {(day: string | null | undefined) => string} */
+export const date = (day) => (day ? formatted(day.slice(0, 10), { dateStyle: 'medium', timeZone: 'UTC' }) : '–');
+
+/** A UTC date as YYYY-MM-DD, as the API takes it. @type {(daysAgo?: number) => string} */
 export const day = (daysAgo = 0) => new Date(Date.now() - daysAgo * DAY_MS).toISOString().slice(0, 10);
 
 /** @type {(name: string) => string} */
@@ -27,6 +52,15 @@ export const pairs = (values) =>
     .filter(([, value]) => String(value ?? ''))
     .map(([name, value]) => `${words(name)}: ${value}`)
     .join(' · ');
+
+/** "A, B and C", or "A, B and 5 more". @param {string[]} items */
+export function listed(items, most = 4) {
+  const shown = items.length > most ? [...items.slice(0, most - 1), `${items.length - most + 1} more`] : items;
+  return shown.length > 1 ? `${shown.slice(0, -1).join(', ')} and ${shown.at(-1)}` : (shown[0] ?? '');
+}
+
+/** The items of a typed list. @type {(text: string) => string[]} */
+export const split = (text) => text.split(/[\s,]+/).filter(Boolean);
 
 /** @param {number} value */
 export function bytes(value) {

@@ -4,6 +4,12 @@ import { Failure } from './api.js';
 
 export const isHeld = () => document.body.classList.contains('held');
 
+/** Runs `work` while the console takes no input: a double click writes once, and the outcome is seen. @template T @param {() => Promise<T>} work */
+export async function holding(work) {
+  document.body.classList.add('held');
+  return work().finally(() => document.body.classList.remove('held'));
+}
+
 for (const type of ['click', 'keydown', 'beforeinput', 'drop', 'beforeunload']) {
   const hold = (/** @type {Event} */ event) => {
     if (!isHeld() || !event.isTrusted || /** @type {KeyboardEvent} */ (event).key === 'Tab') return;
@@ -44,12 +50,9 @@ export class Task {
     return this.refresh(...args);
   }
 
-  /** Runs while the console takes no input: a double click writes once, and the outcome is seen. @param {A} args */
+  /** Runs while the console takes no input. @param {A} args */
   async once(...args) {
-    if (isHeld()) return;
-    document.body.classList.add('held');
-    await this.run(...args);
-    document.body.classList.remove('held');
+    if (!isHeld()) await holding(() => this.run(...args));
   }
 
   /** Runs while the value before stays. @param {A} args */
@@ -80,6 +83,13 @@ export class Page {
   /** @template T @template {unknown[]} A @param {(signal: AbortSignal, ...args: A) => Promise<T>} work */
   task(work) {
     return new Task(this, work);
+  }
+
+  /** A task that starts now. @template T @param {(signal: AbortSignal) => Promise<T>} work */
+  load(work) {
+    const task = this.task(work);
+    task.refresh();
+    return task;
   }
 
   /**

@@ -9,7 +9,7 @@ export default [
   { rules: { eqeqeq: 'error', 'no-var': 'error', 'prefer-const': 'error' } },
   {
     files: ['router/console/**'],
-    languageOptions: { globals: { ...globals.browser, uPlot: 'readonly' } },
+    languageOptions: { globals: globals.browser },
     rules: {
       'no-console': 'error',
       'no-restricted-globals': [

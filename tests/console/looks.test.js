@@ -1,47 +1,114 @@
 // Each page with something on it: accessible in light and dark, and no wider than a phone.
-// With SCREENSHOTS set to a folder, this makes the pictures of docs/console.md.
+// SCREENSHOTS is a directory for the images of docs/console.md. ALL_SCREENSHOTS is one for every page in every size and scheme.
 
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { createServer } from 'node:http';
 import { join } from 'node:path';
 
 import axe from 'axe-core';
 
-import { check, drop, fill, press, rowOf, sees, verdictIs } from './support/browser.js';
+import { choose, drop, fill, lookUp, press, rowOf, sees, verdictIs } from './support/browser.js';
 import { day, until } from './support/cluster.js';
 import { suite } from './support/suite.js';
 
-const { SCREENSHOTS } = process.env;
+const { SCREENSHOTS, ALL_SCREENSHOTS } = process.env;
+/** The images in the manual. */
+const MANUAL = ['overview', 'start', 'lookup', 'scrub', 'lists', 'exemptions', 'hours', 'evidence', 'integrations'];
 const AREAS = '201 202 203 212 213 214 305 312 404 415 512 551 609 617 646 702 718 732 908 973'.split(' ');
 const numbers = (each, areas = AREAS) =>
   areas.flatMap((area) => Array.from({ length: each }, (_, at) => `${area}555${String(100 + at).padStart(4, '0')}`));
 
-const shared = suite(async (cluster) => {
+async function addWebhooks(cluster) {
+  const receiver = createServer((_, response) => response.writeHead(204).end())
+    .listen(0, '127.0.0.1')
+    .unref();
+  await once(
+    receiver.on('connection', (socket) => socket.unref()),
+    'listening',
+  );
+  await cluster.api('POST', '/dnc/webhooks', { name: 'crm', url: `http://127.0.0.1:${receiver.address().port}/dnc` });
+  await cluster.api('POST', '/dnc/webhooks', { name: 'sms', provider: 'bandwidth', secret: 'sms:secret' });
+  await cluster.fetch('/api/v1/dnc/inbound/default/sms', {
+    method: 'POST',
+    headers: { authorization: `Basic ${btoa('sms:secret')}` },
+    body: JSON.stringify([
+      { type: 'message-received', message: { id: '1', from: '+13055550141', text: 'wrong number' } },
+    ]),
+  });
+}
+
+async function fillCluster(cluster) {
   await cluster.load('federal', numbers(18), { covers: AREAS, daysAgo: 26, name: 'national-a.txt' });
   await cluster.load('federal', numbers(20), { covers: AREAS, daysAgo: 9, name: 'national-b.txt' });
-  await cluster.api('POST', '/dnc/registries', { name: 'litigators', type: 'litigation' });
-  await cluster.load('litigators', numbers(2), { covers: AREAS, daysAgo: 26 });
+  await cluster.api('POST', '/dnc/registries', { name: 'litigator', type: 'litigation' });
+  await cluster.load('litigator', numbers(2), { covers: AREAS, daysAgo: 26 });
+  await cluster.callAnyTime();
+  await cluster.api('PATCH', '/dnc/policies', { add_closures: [{ place: 'US-FL', reason: 'Hurricane emergency' }] });
   await cluster.api('POST', '/dnc/tenants', { name: 'acme', holds: { federal: ['201', '202'] } });
   await cluster.api('POST', '/dnc/keys', { name: 'dialer', role: 'telephony', numbers_per_s: 500 });
   await cluster.api('POST', '/dnc/keys', { name: 'prometheus', role: 'reader', whole_cluster: true });
+  await cluster.api('POST', '/dnc/suppression/rules', {
+    type: 'prefix',
+    pattern: '617999',
+    description: 'Hospital lines',
+    author: 'maria',
+  });
+  await addWebhooks(cluster);
+  for (const [phone_number, ground, daysAgo, proof] of [
+    ['2015550110', 'purchase', 40, 'Order 4711'],
+    ['2125550111', 'inquiry', 120, 'Quote request'],
+    ['4155550112', 'consent', 200, 'Web form'],
+  ])
+    await cluster.api('POST', '/dnc/exemptions', {
+      phone_number,
+      ground,
+      since: day(daysAgo),
+      proof,
+      granted_by: 'maria',
+    });
   await cluster.verdict('2015550105');
   await cluster.optOut('2015550105');
   await cluster.optOut('2125550142', 'web form');
   await cluster.optOut('4155550177', 'STOP by text message');
   await cluster.verdict('2015550105');
-});
+  await cluster.api('POST', '/dnc/check/bulk', { phone_numbers: numbers(45) });
+  await cluster.api('POST', '/dnc/calls', {
+    calls: [{ phone_number: '2015550105', called_at: new Date().toISOString() }],
+  });
+  await until('records are in the archive', async () => {
+    const { records } = await cluster.api('GET', '/dnc/audit/records?phone_number=2015550105');
+    return records.some((it) => it.event === 'call');
+  });
+}
+
+const shared = suite(async () => {}, { backups: true });
 
 async function assertLooksRight(tab, picture) {
-  if (picture && SCREENSHOTS) {
-    await tab.evaluate(() => document.activeElement.blur());
-    await tab.screenshot({ path: join(SCREENSHOTS, `${picture}.png`), fullPage: true });
-  }
+  await tab.locator('[aria-busy]').first().waitFor({ state: 'detached' });
   await tab.evaluate(axe.source);
+  const shoot = async (directory, name) => {
+    await tab.evaluate(() => [document.activeElement.blur(), scrollTo(0, 0)]);
+    await tab.mouse.move(0, 0);
+    await tab.screenshot({ path: join(directory, `${name}.png`), fullPage: true });
+  };
+  if (SCREENSHOTS && MANUAL.includes(picture)) await shoot(SCREENSHOTS, picture);
+  const show = async (colorScheme, width) => {
+    await tab.emulateMedia({ colorScheme });
+    await tab.setViewportSize({ width, height: 860 });
+    await tab.evaluate(() => new Promise((drawn) => requestAnimationFrame(() => requestAnimationFrame(drawn))));
+  };
+  for (const width of ALL_SCREENSHOTS ? [1280, 375] : []) {
+    for (const colorScheme of ['light', 'dark']) {
+      await show(colorScheme, width);
+      await shoot(ALL_SCREENSHOTS, `${picture}-${width}-${colorScheme}`);
+    }
+  }
   for (const [colorScheme, width] of [
-    ['light', 1200],
+    ['light', 1280],
     ['dark', 320],
   ]) {
-    await tab.emulateMedia({ colorScheme });
-    await tab.setViewportSize({ width, height: 760 });
+    await show(colorScheme, width);
     const { violations } = await tab.evaluate(() =>
       window.axe.run({ preload: false, resultTypes: ['violations'], rules: { 'target-size': { enabled: true } } }),
     );
@@ -51,36 +118,68 @@ async function assertLooksRight(tab, picture) {
     );
     assert.equal(await tab.evaluate(() => document.documentElement.scrollWidth), width);
   }
-  if (picture === 'check' && SCREENSHOTS)
-    await tab.screenshot({ path: join(SCREENSHOTS, 'phone.png'), fullPage: true });
+  const scrolling = await tab.$$eval('.scroll', (all) =>
+    all.filter((it) => it.scrollWidth > it.clientWidth).map((it) => it.ariaLabel),
+  );
+  assert.deepEqual(scrolling, [], 'no table hides columns on a phone');
+  if (SCREENSHOTS && picture === 'lookup') await shoot(SCREENSHOTS, 'phone');
 }
 
-const looks = (name, hash, picture, prepare, options) =>
-  shared.test(
-    `${name} is accessible, and fits a phone`,
-    hash,
-    (tab, cluster) => prepare(tab, cluster).then(() => assertLooksRight(tab, picture)),
-    options,
-  );
+/** The first pages are those of an empty cluster. */
+let filled;
+function looks(picture, hash, prepare, { isEmpty = false, ...expected } = {}) {
+  const work = async (tab, cluster) => {
+    if (!isEmpty) {
+      await (filled ??= fillCluster(cluster));
+      await tab.reload();
+    }
+    await prepare(tab, cluster);
+    await assertLooksRight(tab, picture);
+  };
+  shared.test(`${picture} is accessible, and fits a phone`, hash, work, expected);
+}
 
 /** The router of dnc dev says UNKNOWN after a second, which a busy machine can take. */
-const checkInTime = (tab, text) =>
-  until('the check is answered in time', async () => {
-    await check(tab, text);
-    await sees(tab, /hecked \d/);
+const inTime = (tab, check) =>
+  until('the check is in time', async () => {
+    await check();
+    await sees(tab, /hecked (at|\w+ \d)/);
     return !(await tab.innerText('main')).includes('unavailable');
   });
 
-looks('a verdict', '', 'check', async (tab) => {
-  await checkInTime(tab, '201-555-0105');
-  await verdictIs(tab, 'LISTED');
+const lookedUp = (number, verdict) => (tab) =>
+  inTime(tab, () => lookUp(tab, number)).then(() => verdictIs(tab, verdict));
+const withRow = (table, text) => (tab) => rowOf(tab, table, text).waitFor();
+
+looks('overview-empty', '', (tab) => sees(tab, 'Finish setting up'), { isEmpty: true });
+looks('start', '#/start', (tab) => sees(tab, 'telemarketing.donotcall.gov'), { isEmpty: true });
+looks('opt-outs-empty', '#/opt-outs', (tab) => sees(tab, 'No opt-outs yet'), { isEmpty: true });
+
+looks('overview', '', async (tab) => {
+  await sees(tab, 'Calling hours are closed in');
+  await sees(tab.locator('.figures li', { hasText: 'Violations' }), /^1$/);
 });
 
-looks('a table of verdicts', '', 'check-many', (tab) =>
-  checkInTime(tab, '201-555-0150, 201-555-0100, 206-555-0100, 555-0100'),
-);
+looks('menu', '#/rules', async (tab) => {
+  await tab.setViewportSize({ width: 375, height: 860 });
+  await press(tab, 'Menu');
+  await tab.getByRole('link', { name: 'Evidence' }).waitFor();
+});
 
-looks('the scrub page', '#/scrub', 'scrub', async (tab) => {
+looks('lookup', '#/lookup', async (tab) => {
+  await lookedUp('(201) 555-0105', 'LISTED')(tab);
+  await sees(tab, 'Taken by agent-7');
+});
+looks('lookup-clear', '#/lookup', lookedUp('201-555-0110', 'CLEAR'));
+looks('lookup-closed', '#/lookup', lookedUp('305-555-0150', 'NOT NOW'));
+looks('lookup-unknown', '#/lookup', lookedUp('206-555-0150', 'UNKNOWN'));
+
+looks('paste', '#/scrub/paste', async (tab) => {
+  await fill(tab, { 'Phone numbers': '201-555-0150, 201-555-0100, 206-555-0100, 305-555-0150, 555-0100' });
+  await inTime(tab, () => press(tab, 'Check'));
+});
+
+looks('scrub', '#/scrub', async (tab) => {
   const leads = [
     'Name,Phone,Mobile,ZIP',
     'Ada Example,201-555-0150,201-555-0151,07030',
@@ -89,12 +188,11 @@ looks('the scrub page', '#/scrub', 'scrub', async (tab) => {
     'Di Example,206-555-0100,,98101',
   ];
   await drop(tab, 'leads.csv', leads.join('\n'));
-  await rowOf(tab, 'First rows of leads.csv', 'Ada').waitFor();
   await press(tab, 'Scrub');
   await sees(tab, 'Download clean.csv');
 });
 
-looks('a scrub in progress', '#/scrub', '', async (tab) => {
+looks('scrub-running', '#/scrub', async (tab) => {
   await drop(tab, 'leads.csv', 'Name,Phone\nAda Example,201-555-0150\n');
   await rowOf(tab, 'First rows of leads.csv', 'Ada').waitFor();
   await tab.route('**/dnc/scrub?*', () => {});
@@ -102,56 +200,84 @@ looks('a scrub in progress', '#/scrub', '', async (tab) => {
   await tab.getByRole('progressbar').waitFor();
 });
 
-looks('the page of lists', '#/lists', 'lists', async (tab) => {
-  await fill(tab, { 'List date': day(), 'Area codes covered': '201' });
-  await drop(tab, 'area-201.txt', [...numbers(22, ['201']), '201555O199'].join('\n'));
-  await sees(tab, 'Dry run: nothing was changed');
-  await rowOf(tab, 'Versions', 'active').waitFor();
+looks('lists', '#/lists', withRow('Versions', 'Active'));
+
+looks('lists-preview', '#/lists', async (tab) => {
+  await drop(tab, `${day()}_206_1B4E28BA.txt`, '206,5550100\n206,5550101\n206,555O199\n');
+  await sees(tab, 'Nothing has changed yet');
 });
 
-looks('the page of opt-outs', '#/opt-outs', 'opt-outs', (tab) => rowOf(tab, 'Opt-outs', 'web form').waitFor());
+looks('opt-outs', '#/opt-outs', withRow('Opt-outs', 'web form'));
+looks('opt-outs-dialog', '#/opt-outs', (tab) => press(tab, 'Add a number'));
 
-looks('a question', '#/opt-outs', '', (tab) => press(tab, 'Remove +12125550142'));
+looks('opt-outs-import', '#/opt-outs/import', async (tab) => {
+  await drop(tab, 'old-dnc.csv', 'Name,Phone\nAl Example,(201) 555-0120\nBo Example,none\n');
+  await sees(tab, '1 opt-out to import');
+});
 
-looks('the page of the cluster', '#/cluster', 'cluster', (tab) => rowOf(tab, 'Shards', 'leader').waitFor());
+looks('exemptions', '#/exemptions', withRow('Exemptions', 'Expired'));
 
-looks('the live page', '#/live', 'live', async (tab, cluster) => {
+looks('exemptions-import', '#/exemptions/import', async (tab) => {
+  await drop(tab, 'customers.csv', `Phone,Purchase date\n201-555-0101,${day(30)}\n`);
+  await sees(tab, '1 exemption to import');
+});
+
+looks('rules', '#/rules', withRow('Rules', 'Hospital'));
+looks('hours', '#/hours', withRow('Closures', 'Florida'));
+looks('hours-by-state', '#/hours/rules', withRow('Legal hours', 'Texas'));
+looks('replies', '#/replies', withRow('Text replies to review', 'wrong number'));
+
+looks('calls', '#/calls', async (tab) => {
+  await choose(tab, "Dialer's time zone", 'America/Chicago');
+  await drop(tab, 'cdr.csv', `Number,Call time\n2015550160,${day(2)} 14:05:00\n`);
+  await sees(tab, '1 call to import');
+});
+
+looks('evidence', '#/evidence', async (tab) => {
+  await fill(tab, { 'Phone number': '(201) 555-0105' });
+  await press(tab, 'Search');
+  await press(tab, 'Prepare evidence');
+  await sees(tab, 'Download the evidence file');
+});
+
+looks('report', '#/report', withRow('Safe harbor', '31 days'));
+
+looks('integrations', '#/integrations', async (tab) => {
+  await press(tab, 'Asterisk');
+  await fill(tab, { 'Number to test': '(201) 555-0105' });
+  await press(tab, 'Test');
+  await sees(tab, 'The call would be blocked');
+});
+
+looks('webhooks', '#/webhooks', async (tab) => {
+  await press(tab, 'Log of crm');
+  await rowOf(tab, 'Deliveries', 'Delivered').waitFor();
+});
+
+looks('keys', '#/keys', withRow('Keys', 'dialer'));
+looks('keys-dialog', '#/keys', (tab) => press(tab, 'Create a key'));
+looks('tenants', '#/tenants', withRow('Tenants', 'acme'));
+looks('backups', '#/backups', withRow('Backups', 'Complete'));
+looks('cluster', '#/operations', withRow('Shards', 'leader'));
+
+looks('live', '#/operations/live', async (tab, cluster) => {
   await sees(tab, 'Streaming');
   await cluster.optOut('3125550188');
-  await cluster.api('DELETE', '/dnc/suppression/4155550177?reason=asked&removed_by=ada');
   const samples = tab.locator('[aria-label=Samples] tbody tr');
   await until('the charts have lines', async () => {
-    const phone_numbers = [...numbers(80, ['202', '305']), ...numbers(6, ['206'])];
-    await cluster.api('POST', '/dnc/check/bulk', { phone_numbers });
-    return (await samples.count()) >= (SCREENSHOTS ? 15 : 1);
+    await cluster.api('POST', '/dnc/check/bulk', {
+      phone_numbers: [...numbers(80, ['202', '305']), ...numbers(6, ['206'])],
+    });
+    return (await samples.count()) >= 2;
   });
-  await rowOf(tab, 'Events', 'number.released').waitFor();
+  await rowOf(tab, 'Events', 'number.suppressed').waitFor();
 });
 
-looks('the page of proofs', '#/proof', 'proof', async (tab, cluster) => {
-  await until(
-    'records are in the archive',
-    async () => (await cluster.api('GET', '/dnc/audit/records?phone_number=2015550105')).records.length,
+looks('sign-in', '#/rules', async (tab, cluster) => {
+  const { url } = await cluster.addRouter({ keys: true });
+  await tab.route('**/api/v1/session', (route) =>
+    route.fulfill({ json: { authentication_required: true, single_sign_on: true } }),
   );
-  await fill(tab, { 'Phone number': '201-555-0105' });
-  await press(tab, 'Search');
-  await press(tab, 'Show the report');
-  await rowOf(tab, 'Records', 'UTC').waitFor();
-  await rowOf(tab, 'Safe harbor', '31 days').waitFor();
+  await tab.goto(url);
+  await tab.getByText('Use an API key instead').click();
 });
-
-looks('the page of keys and tenants', '#/keys', 'keys', async (tab) => {
-  await rowOf(tab, 'Keys', 'dialer').waitFor();
-  await rowOf(tab, 'Tenants', 'acme').waitFor();
-});
-
-looks(
-  'signing in',
-  '',
-  '',
-  async (tab, cluster) => {
-    await tab.goto((await cluster.addRouter({ keys: true })).url);
-    await sees(tab, 'An API key is required');
-  },
-  { failing: /401/ },
-);

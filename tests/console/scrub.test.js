@@ -13,6 +13,7 @@ const MODE = 'If a row has a blocked number';
 const shared = suite(async (cluster) => {
   await cluster.load('federal', ['2015550100'], { daysAgo: 3 });
   await cluster.optOut('2015550123');
+  await cluster.callAnyTime();
   return cluster.addRouter();
 });
 const test = (name, work, options) => shared.test(name, '#/scrub', work, options);
@@ -48,7 +49,7 @@ test('a lead file is previewed, split into clean and blocked rows, and downloade
 
   assert.deepEqual([await figure(tab, 'Clean rows'), await figure(tab, 'Blocked rows')], ['1', '2']);
   await rowOf(tab, 'Blocked rows by reason', 'On the National DNC list', '1').waitFor();
-  await sees(tab, /Valid until \d{4}-\d\d-\d\d/);
+  await sees(tab, /Valid until \w+ \d+, \d{4}/);
   await sees(tab, 'Later opt-outs');
   assert.equal(await downloaded(tab, 'Download clean.csv'), HEADER + CLEAR);
   assert.match(await downloaded(tab, 'Download blocked.csv'), /^Bo,.*\nCy,/m);
@@ -95,6 +96,7 @@ test('selecting a column of one sheet keeps the phone columns of the others', as
 
 test('a default country needs a new preview, and applies to the scrub', async (tab) => {
   await choose(tab, 'name,phone\nAl,2015550150\n');
+  await tab.getByText('More options').click();
   await fill(tab, { 'Default country code': '+44' });
   await press(tab, 'Preview');
   await tab.getByRole('table', { name: 'First rows of leads.csv' }).waitFor();
@@ -108,7 +110,7 @@ test(
     const json = { title: 'Invalid request', detail: 'no phone column was found' };
     await tab.route('**/dnc/scrub?*', (route) => route.fulfill({ status: 400, json }), { times: 1 });
     await drop(tab, 'leads.csv', 'name,reach\nAl,2015550150\n');
-    await sees(tab, json.detail);
+    await sees(tab, 'No phone column was found.');
     await fill(tab, { 'Phone columns': 'reach' });
     await press(tab, 'Preview');
     await rowOf(tab, 'First rows of leads.csv', '2. reach (phone)').waitFor();
@@ -120,8 +122,8 @@ test(
 test('UNKNOWN numbers are blocked, and shown first with their fix', async (tab) => {
   await choose(tab, `${HEADER}Di,2125550100,2125550101\n`);
   await scrub(tab);
-  await sees(tab.locator('h2 + .note.warn'), 'Do not call 2 numbers that could not be verified');
-  await sees(tab.locator('h2 + .note.warn'), 'load a list');
+  await sees(tab.locator('.title + .note.warn'), 'Do not call 2 numbers that could not be verified');
+  await sees(tab.locator('.title + .note.warn'), 'Go to DNC lists');
   await rowOf(tab, 'Blocked rows by reason', 'a required DNC list is missing').waitFor();
 });
 

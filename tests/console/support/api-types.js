@@ -4,10 +4,12 @@ import { readFileSync } from 'node:fs';
 
 import { servedFiles } from './served.js';
 
-/** Each `METHOD /path` that stands in the sources. */
+/** Each `METHOD /path` that appears in the sources. OpenAPI does not describe `/integrations`. */
 export function routesInUse() {
   const sources = servedFiles().filter(({ name }) => name.endsWith('.js') && !name.startsWith('vendor/'));
-  const routes = sources.flatMap(({ path }) => readFileSync(path, 'utf8').match(/(?<=')[A-Z]+ \/[^']+/g) ?? []);
+  const routes = sources.flatMap(
+    ({ path }) => readFileSync(path, 'utf8').match(/(?<=')[A-Z]+ \/(?!integrations)[^']+/g) ?? [],
+  );
   return [...new Set(routes)].sort();
 }
 
@@ -38,7 +40,7 @@ export function declarations(openapi) {
     const [method, path] = route.split(' ');
     const operation = openapi.paths[path]?.[method.toLowerCase()];
     if (!operation) throw new Error(`the API has no ${route}`);
-    const schema = (operation.responses[200] ?? operation.responses[201]).content?.['application/json']?.schema;
+    const schema = (operation.responses[200] ?? operation.responses[201])?.content?.['application/json']?.schema;
     if (schema) lines.push(`    '${route}': ${typeOf(schema)};`);
   }
   lines.push('  }');

@@ -11,6 +11,9 @@ import { FOLDER, POLICY } from './served.js';
 
 export const FROM_SOURCE = Boolean(process.env.CONSOLE_FROM_SOURCE);
 
+/** The viewer's time zone. */
+export const ZONE = 'America/Chicago';
+
 function executable() {
   const folders = process.env.PATH.split(delimiter);
   const paths = ['chromium', 'chromium-browser', 'google-chrome'].flatMap((name) =>
@@ -37,7 +40,7 @@ export async function launch() {
       '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1',
     ],
   });
-  const context = await browser.newContext({ locale: 'en-US' });
+  const context = await browser.newContext({ locale: 'en-US', timezoneId: ZONE, ignoreHTTPSErrors: true });
   context.setDefaultTimeout(PATIENCE_MS);
   if (FROM_SOURCE) await serveFromSource(context);
   await context.addInitScript(() => {
@@ -69,7 +72,7 @@ export async function visit(tab, url, { failing }, work) {
     const expected = text.startsWith('Failed to load resource') && (failing?.test(text) || text.includes('503'));
     if (message.type() === 'error' && !expected) errors.push(`${text} (${message.location().url})`);
   };
-  await tab.setViewportSize({ width: 1200, height: 760 });
+  await tab.setViewportSize({ width: 1280, height: 860 });
   await tab.emulateMedia({ colorScheme: 'light' });
   tab.on('pageerror', onError).on('console', onMessage);
   try {
@@ -94,7 +97,7 @@ export const press = (within, name) => within.getByRole('button', { name, exact:
 export const sees = (within, text) => within.getByText(text).first().waitFor();
 
 export const go = async (tab, name) => {
-  await tab.getByRole('link', { name, exact: true }).click();
+  await tab.getByRole('navigation', { name: 'Pages' }).getByRole('link', { name, exact: true }).click();
   await tab.getByRole('heading', { name, level: 1 }).waitFor();
 };
 
@@ -129,10 +132,21 @@ export async function drop(tab, name, text) {
   await tab.locator('.drop').dispatchEvent('drop', { dataTransfer });
 }
 
-export async function check(tab, numbers) {
-  await tab.getByLabel('Phone numbers').fill(numbers);
-  await press(tab, 'Check');
+export async function lookUp(tab, number) {
+  await fill(tab, { 'Phone number': number });
+  await press(tab, 'Look up');
 }
+
+/** Fills in the open dialog, and presses one of its buttons. */
+export async function answer(tab, action, fields = {}) {
+  await fill(tab.getByRole('dialog'), fields);
+  await press(tab.getByRole('dialog'), action);
+}
+
+export const choose = (within, name, value) => within.getByRole('combobox', { name, exact: true }).selectOption(value);
+
+/** The names of the pages in the navigation. */
+export const pagesOf = (tab) => tab.getByRole('navigation', { name: 'Pages' }).getByRole('link').allInnerTexts();
 
 /** Waits for the word in large letters. */
 export const verdictIs = (tab, word) => tab.locator('.banner strong', { hasText: word }).waitFor();

@@ -3,14 +3,14 @@
 import { spawn } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 
 /** How long anything is waited for. Only a test that fails takes so long. */
-export const PATIENCE_MS = 60_000;
+export const PATIENCE_MS = Number(process.env.PATIENCE_MS ?? 60_000);
 
 export const day = (daysAgo = 0) => new Date(Date.now() - daysAgo * 86_400_000).toISOString().slice(0, 10);
 
@@ -27,7 +27,7 @@ export async function until(what, ask) {
 
 /** A free port below those that the system hands out, so that no connection takes it meanwhile. */
 const given = new Set();
-async function freeAddress() {
+export async function freeAddress() {
   for (;;) {
     const port = randomInt(17410, 17480);
     if (given.has(port)) continue;
@@ -42,7 +42,7 @@ async function freeAddress() {
 const running = new Set();
 process.on('exit', () => running.forEach((child) => child.kill('SIGKILL')));
 
-function dnc(args, folder, variables) {
+export function dnc(args, folder, variables) {
   const own = Object.entries(process.env).filter(([name]) => !/^(DNC|OTEL)_/.test(name));
   const child = spawn(process.env.DNC ?? 'dnc', args, {
     cwd: folder,
@@ -109,9 +109,12 @@ class Router {
 export class Cluster extends Router {
   #routers = [];
 
-  static async dev() {
+  /** `backups` turns on continuous backups. */
+  static async dev({ backups = false } = {}) {
     const folder = mkdtempSync(join(tmpdir(), 'dnc-console-'));
-    const cluster = await this.start(['dev', '--data-dir', 'data'], folder);
+    const variables = backups ? { DNC_BACKUP__PLACE: `file://${folder}/backups` } : {};
+    if (backups) mkdirSync(join(folder, 'backups'));
+    const cluster = await this.start(['dev', '--data-dir', 'data'], folder, variables);
     await until('dnc dev says that it is ready', () => cluster.child.said.includes('ready:'));
     return cluster;
   }
@@ -137,6 +140,15 @@ export class Cluster extends Router {
   load(registry, numbers, { covers = '201', daysAgo = 0, name = `${registry}.txt`, query = '' } = {}) {
     const parameters = `registry=${registry}&file_name=${name}&list_date=${day(daysAgo)}&covers=${covers}${query}`;
     return this.api('POST', `/dnc/import?${parameters}`, numbers.join('\n'));
+  }
+
+  /** Opens the calling hours of these places all day and calls by hand, so that no result depends on the time of the test. */
+  async callAnyTime(places = ['US', 'US-NJ']) {
+    const rule = (place) => ({ place, weekdays: '00:00-24:00', citation: 'a test' });
+    await this.api('PATCH', '/dnc/policies', { global: true, add_hours_rules: places.map(rule) });
+    await this.api('PATCH', '/dnc/policies', {
+      defaults: [{ technology: 'manual', purpose: 'marketing', channel: 'voice' }],
+    });
   }
 
   optOut(number, reason = 'asked on a call') {

@@ -1,8 +1,8 @@
-/// <reference types="uplot" />
-
 // Types that the console's sources share. Those of the router's answers are in api.d.ts.
 
 type Page = import('../../../router/console/page.js').Page;
+type Changes = ReturnType<typeof import('../../../router/console/changes.js').changes>;
+type Icon = keyof typeof import('../../../router/console/icons.js').PATHS;
 type Tone = '' | 'info' | 'good' | 'warn' | 'bad';
 type Fields = Record<string, string>;
 type Send = (fields: Fields, form: HTMLFormElement) => void;
@@ -15,6 +15,78 @@ interface FieldOptions {
   value?: string;
   hint?: string;
   required?: boolean;
+  checked?: boolean;
+}
+
+/** A permission, or that the user is not limited to tenants. */
+type Need =
+  | 'dnc:check'
+  | 'dnc:read'
+  | 'dnc:write'
+  | 'dnc:stream'
+  | 'compliance:read'
+  | 'cluster:admin'
+  | 'keys:admin'
+  | 'cluster-wide';
+
+/** An entry of the navigation. Several views are its tabs. */
+interface Entry {
+  title: string;
+  icon: Icon;
+  about: string;
+  views: View[];
+}
+
+interface View {
+  path: string;
+  tab: string;
+  needs: Need[];
+  load: () => Promise<{ default: (page: Page) => () => unknown }>;
+}
+
+/** What a tab keeps in its session storage. */
+interface Stored {
+  /** An API key or a token. */
+  key: string;
+  /** Empty for the tenant of the key. */
+  tenant: string;
+  /** The name that was typed where no sign-in is required. */
+  name: string;
+  sso: SsoState | undefined;
+}
+
+interface SsoState {
+  refreshToken: string;
+  idToken: string;
+  /** Of the token, in seconds. */
+  lifetime: number;
+  expiresAt: number;
+}
+
+/** The content of a dialog. */
+interface Question {
+  title: string;
+  text: string;
+  action: string;
+  danger?: boolean;
+  fields?: unknown;
+}
+
+interface ListName {
+  registry: string;
+  type: string;
+  jurisdiction?: string;
+}
+
+/** A kind of file to import. */
+interface Upload {
+  /** What a row is. */
+  noun: string;
+  accepts: string;
+  fields: unknown;
+  send: (file: File, fields: Fields, more: Query, signal: AbortSignal) => Promise<Api.UploadResult>;
+  /** A link to what comes after the import. */
+  next: unknown;
 }
 
 interface Shown<T> {
@@ -36,6 +108,8 @@ interface RequestOptions {
   seconds?: number;
   /** Another key than that of the session. */
   key?: string;
+  /** Another tenant than that of the session. */
+  tenant?: string;
   /** It changes nothing, though it is no GET. */
   readOnly?: boolean;
   /** The route takes an Idempotency-Key. */
@@ -70,3 +144,12 @@ interface CloudEvent {
   cursor?: string;
   data: Record<string, unknown>;
 }
+
+/** `GET /integrations/status`, which OpenAPI does not describe. A listener that is off is null. */
+type IntegrationStatus = { on_rest_port: boolean } & Record<
+  'http' | 'resp' | 'sip' | 'sip_tls',
+  { address: string; tls: boolean } | null
+>;
+
+/** `GET /integrations/test`: the reply that each integration would get. */
+type IntegrationReplies = Record<'verdict' | 'switch' | 'authz' | 'dncscrub' | 'resp' | 'sip', string>;

@@ -1,28 +1,45 @@
-// What an answer comes to. Nothing else in the console decides that a number may be called.
+// What a check's result comes to. Nothing else in the console decides that a number may be called.
 
 import { writeCsv } from '../../csv.js';
-import { words } from '../../format.js';
+import { reasonText } from '../../words.js';
 
 /** @type {Record<string, [tone: Tone, meaning: string]>} */
 export const VERDICTS = {
-  CLEAR: ['good', 'No list, opt-out or rule blocks this number.'],
+  CLEAR: ['good', 'You may call.'],
   LISTED: ['bad', 'Do not call.'],
+  'NOT NOW': ['warn', 'Do not call now: outside calling hours.'],
+  'NO CONSENT': ['warn', 'Do not call this way: it needs consent.'],
   UNKNOWN: ['warn', 'Do not call: this number could not be verified.'],
   INVALID: ['warn', 'Do not call: this is not a valid phone number.'],
   EXPIRED: ['warn', 'Do not call: check again.'],
 };
 
-/** CLEAR only if each field that speaks of it says so, and the answer is fresh. @param {Api.Answer} answer @param {boolean} fresh */
+/**
+ * CLEAR only if every field agrees and the result is fresh. A policy that only reports still keeps the console from saying CLEAR.
+ * @param {Api.Answer} answer @param {boolean} fresh
+ */
 export function verdictOf(answer, fresh) {
   if (answer.error) return 'INVALID';
   if (answer.verdict === 'LISTED') return 'LISTED';
-  if (answer.verdict !== 'CLEAR' || answer.may_call !== true || answer.on_dnc_list !== false) return 'UNKNOWN';
+  const isPolicy = ['outside_hours', 'no_consent'].includes(answer.unknown_cause ?? '');
+  const isClear = answer.verdict === 'CLEAR' && answer.may_call === true && answer.on_dnc_list === false;
+  if (!isClear && !isPolicy) return 'UNKNOWN';
+  if (answer.unknown_cause === 'outside_hours' || (answer.hours && answer.hours.allowed !== true)) return 'NOT NOW';
+  if (isPolicy || (answer.consent && answer.consent.allowed !== true)) return 'NO CONSENT';
   return fresh ? 'CLEAR' : 'EXPIRED';
 }
 
 /** @param {Api.Answer} answer */
-export const reasonOf = (answer) =>
-  answer.error ?? (answer.exemption ? `exemption: ${answer.exemption.ground}` : answer.reasons.map(words).join(', '));
+export function reasonOf(answer) {
+  if (answer.error) return answer.error;
+  const warnings = [
+    answer.hours?.allowed === false && 'outside_hours',
+    answer.consent?.allowed === false && 'no_consent',
+  ];
+  const reasons = [...answer.reasons, ...(answer.verdict === 'LISTED' ? [] : warnings)];
+  const texts = new Set(reasons.flatMap((reason) => (reason ? [reasonText(reason)] : [])));
+  return [...texts].join('; ') || (answer.exemption ? 'On a DNC list, but exempt' : '');
+}
 
 /** @param {string[]} asked @param {Api.Answer[]} answers @param {boolean} fresh */
 export function answersAsCsv(asked, answers, fresh) {

@@ -1,43 +1,43 @@
-// The areas of a registry, as a grid.
+// The coverage of a list by state, with each state's area codes on demand.
 
-import { count, DAY_MS, some } from '../../format.js';
-import { badge, folded, hint, html, note, row, table } from '../../ui.js';
+import { date, some } from '../../format.js';
+import { placeName } from '../../places.js';
+import { badge, empty, folded, hint, html } from '../../ui.js';
 
-/** @type {Record<string, [Tone, string]>} */
-const STATES = { covered: ['info', '✓'], expired: ['bad', '!'], 'not covered': ['', '–'] };
+const nameOf = (/** @type {Api.RegionCoverage} */ it) => (it.region ? placeName(it.region) : 'Toll-free and other');
 
-/** @param {Api.Registry} registry */
-export function coverage(registry) {
-  // Counted from what the router says of the oldest list: the browser's clock may be wrong.
-  const earliest = Date.parse(registry.oldest_list_date ?? '') - (registry.stale_in_days ?? 0) * DAY_MS;
-  const ages = !['partner', 'wireless'].includes(registry.type);
-  const states = new Map(registry.uncovered?.map((area) => [area, 'not covered']));
-  for (const it of registry.coverage)
-    states.set(it.area, ages && Date.parse(it.list_date) < earliest ? 'expired' : 'covered');
+/** @param {Api.RegionCoverage} region */
+function state(region) {
+  const { current, expired, missing } = region;
+  const total = current.length + expired.length + missing.length;
+  const summary = expired.length
+    ? badge('bad', `${expired.length} expired`)
+    : badge(current.length === total ? 'good' : '', `${current.length} of ${total}`);
+  const codes = (/** @type {string} */ label, /** @type {string[]} */ areas) =>
+    areas.length ? html`<p><span class="hint">${label}:</span> ${areas.join(', ')}</p>` : '';
+  return html`<li><details><summary><span>${nameOf(region)}</span>${summary}</summary>
+    ${codes('Current', current)}${codes('Expired', expired)}${codes('Not loaded', missing)}</details></li>`;
+}
 
-  const legend = Object.entries(STATES).map(([state, [tone, sign]]) => {
-    const many = [...states.values()].filter((it) => it === state).length;
-    return many ? badge(tone, `${sign} ${many} ${state}`) : '';
-  });
-  const cells = [...states].sort().map(([area, state]) => {
-    const [tone, sign] = STATES[state];
-    return html`<li class=${tone} title=${state}>${area}<span role="img" aria-label=${state}>${sign}</span></li>`;
-  });
-  const files = table('Covered area codes', registry.coverage, {
-    'Area code': (it) => it.area,
-    'List date': (it) => it.list_date,
-    Numbers: (it) => count(it.numbers),
-    File: (it) => it.file,
-  });
+/** @param {Api.RegionCoverage[]} regions */
+const states = (regions) =>
+  html`<ul class="states">${regions.sort((a, b) => nameOf(a).localeCompare(nameOf(b))).map(state)}</ul>`;
+
+/** @param {Api.ListCoverage} list */
+export function coverage(list) {
+  const loaded = list.regions.filter((it) => it.current.length || it.expired.length);
+  const others = list.regions.filter((it) => !loaded.includes(it));
+  if (!list.regions.length && list.covers_everywhere)
+    return hint(`The list dated ${date(list.oldest_list_date)} covers all area codes.`);
+  const consequence = ['federal', 'state'].includes(list.type)
+    ? 'Numbers in an area code that is expired or not loaded cannot be verified, so they are blocked.'
+    : '';
   return [
-    registry.covers_everywhere
-      ? hint(`The list dated ${registry.oldest_list_date} covers all of ${registry.jurisdiction || 'the world'}.`)
+    loaded.length
+      ? [hint(`Area codes with a current list. Select a state to see them. ${consequence}`), states(loaded)]
+      : empty('No area code is covered yet', `Upload this list to cover them. ${consequence}`),
+    others.length
+      ? folded(`Not loaded: ${some(others.length, 'state or territory', 'states and territories')}`, states(others))
       : '',
-    states.size ? [row(legend), html`<ul class="areas" tabindex="0" aria-label="Area codes">${cells}</ul>`] : '',
-    registry.notes?.map((text) => note('warn', text)),
-    registry.waivers.map((it) =>
-      hint(`Waived: ${it.areas}${it.except?.length ? ` except ${it.except}` : ''} (${it.because})`),
-    ),
-    registry.coverage.length ? folded(`Dates and files for ${some(registry.coverage.length, 'area code')}`, files) : '',
   ];
 }

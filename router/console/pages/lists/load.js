@@ -1,25 +1,32 @@
-// Loading files. Nothing is loaded but what a dry run has shown, with the very same files and settings.
+// Uploading list files. Only what a preview has shown is loaded, with the same files and settings.
 
-import { call } from '../../api.js';
+import { call, Failure } from '../../api.js';
+import { confirmed } from '../../changes.js';
 import { dropZone, save } from '../../files.js';
-import { count, some } from '../../format.js';
+import { count, date, listed, some, split } from '../../format.js';
 import {
   badge,
   button,
-  confirmed,
   field,
   folded,
   form,
   hint,
   html,
+  link,
+  moreOptions,
   note,
   outcome,
+  primary,
   row,
-  submit,
   table,
+  valuesOf,
 } from '../../ui.js';
+import { listName, sentence } from '../../words.js';
 
 /** @typedef {{ files: File[], query: Query }} Load */
+
+/** The FTC's file for an area code has hundreds of thousands of numbers. One with fewer than this is probably another file. */
+const PLAUSIBLE_NUMBERS = 10_000;
 
 /** @param {Load} load @param {Query} more @param {RequestOptions} options */
 function send({ files, query }, more, options = {}) {
@@ -28,123 +35,146 @@ function send({ files, query }, more, options = {}) {
   return call('POST /api/v1/dnc/import', { body, query: { ...query, ...more }, seconds: 3600, ...options });
 }
 
-/** @param {Api.Import} found */
-function findings(found) {
-  const { rejects, rejects_left_out: leftOut } = found;
+/** A first load has no earlier version that the router could compare it with. @param {Api.Import} found @param {string} type */
+function implausibility({ areas }, type) {
+  const small = areas.filter((it) => type === 'federal' && !it.before && it.after < PLAUSIBLE_NUMBERS);
+  const counts = small.map(
+    (it) => `${some(it.after, 'number')} for ${it.area ? `area code ${it.area}` : 'the whole country'}`,
+  );
+  return small.length
+    ? `This upload has only ${listed(counts)}. An FTC file usually has hundreds of thousands for each area code. If this is the wrong file, people on the National DNC Registry will show as safe to call.`
+    : '';
+}
+
+/** @param {Api.Import} found @param {string} type */
+function findings(found, type) {
+  const { rejects, rejects_left_out: leftOut, failed } = found;
+  const doubt = implausibility(found, type);
   const areas = table('Changes by area code', found.areas, {
-    'Area code': (it) => [it.area ?? 'all', it.stopped ? badge('warn', 'exceeds the safety limit') : ''],
-    Before: (it) => count(it.before),
-    After: (it) => count(it.after),
+    'Area code': (it) => [it.area ?? 'all', ' ', it.stopped ? badge('warn', 'exceeds the safety limit') : ''],
+    'Numbers now': (it) => count(it.before),
+    'After loading': (it) => count(it.after),
   });
+  const dates = listed([...new Set(found.files.map((it) => date(it.list_date)))]);
   return [
     note(
       'info',
-      `Dry run: nothing was changed. ${some(found.processed, 'number')} read, ${some(found.failed, 'invalid row')}.`,
+      html`<b>${some(found.processed, 'number')} read${failed ? `, ${some(failed, 'invalid row')}` : ''}.</b>`,
+      ` Dated ${dates}. Nothing has changed yet.`,
     ),
-    found.files.slice(0, 10).map((it) => hint(`${it.name}: ${it.format}, dated ${it.list_date}. ${it.read_as}`)),
-    found.objections.map((it) => note('warn', `${it.message}. What to do: ${it.remedy}.`)),
-    found.notes.map(hint),
-    hint('A dry run compares only counts. A list that removes too many numbers is held for review under Versions.'),
-    found.areas.length > 5 ? folded('Changes by area code', areas) : areas,
-    found.failed
-      ? table('Invalid rows', found.bad_lines, {
-          File: (it) => it.file,
-          Line: (it) => it.line,
-          Error: (it) => it.error,
-        })
-      : '',
+    doubt && note('warn', doubt),
+    found.objections.map((it) => note('warn', `${sentence(it.message)} ${sentence(it.remedy)}`)),
+    found.areas.length > 5 ? folded(`Changes in ${found.areas.length} area codes`, areas) : areas,
+    table('Invalid rows', found.bad_lines, {
+      File: (it) => it.file,
+      Line: (it) => it.line,
+      Problem: (it) => sentence(it.error),
+    }),
     rejects ? row(button('Download invalid rows', () => save('failed-lines.csv', rejects))) : '',
     leftOut ? hint(`The download omits ${some(leftOut, 'row')}.`) : '',
+    folded(
+      'How the files were read',
+      found.files.slice(0, 10).map((it) => hint(`${it.name}: ${it.read_as}`)),
+      found.notes.map((it) => hint(sentence(it))),
+    ),
   ];
 }
 
-/** @param {Page} page @param {() => void} changed */
-export default function load(page, changed) {
-  let registry = '';
+/** @param {Page} page @param {ListName} list @param {() => void} changed */
+export default function load(page, list, changed) {
   /** @type {File[]} */
   let files = [];
+  /** @type {HTMLFormElement} */
+  let element;
 
-  const dryRun = page.task(async (signal, /** @type {Load} */ load) => {
-    const all = { dry_run: true, rejects: true, max_bad_lines: 2 ** 32 - 1 };
-    return { load, found: await send(load, all, { signal, readOnly: true }) };
-  });
-  const loading = page.task(async (_, /** @type {Load} */ load, /** @type {Query} */ more) => {
-    const it = await send(load, more).finally(changed);
-    return [
-      `Version ${it.version} of ${it.registry} is now active: ${count(it.added)} added, ${count(it.dropped)} removed.`,
-      it.notes.map(hint),
-    ];
-  });
-
-  const theForm = () => document.querySelector('.drop')?.closest('form');
-
-  /**
-   * It never forces: a dry run does not know which numbers go. A version that is held has all that speaks against it.
-   * @param {NonNullable<typeof dryRun.value>} tried
-   */
-  async function go({ load, found: { failed } }) {
-    const effect = `${some(failed, 'invalid row')} will be skipped. Numbers in skipped rows will not be on the list.`;
-    if (failed && !(await confirmed(`Load into ${registry} anyway?`, effect, 'Load anyway'))) return;
-    forget();
-    loading.once(load, { max_bad_lines: failed });
-  }
-
-  /** The next file must not get this one's date and areas. */
-  function forget() {
-    files = [];
-    theForm()?.reset();
-    dryRun.clear();
-  }
-
-  /** @param {Fields} fields */
-  function tryOut({ covers, everywhere, add, ...fields }) {
-    if (loading.busy) return;
-    loading.clear();
+  const preview = page.task(async (signal) => {
+    const { covers, everywhere, add, ...fields } = valuesOf(element);
     const query = {
-      registry,
       ...fields,
-      covers: covers
-        .split(/[\s,]+/)
-        .filter(Boolean)
-        .join(),
+      registry: list.registry,
+      covers: split(covers).join(),
       everywhere: !!everywhere,
       add: !!add,
     };
-    if (files.length) dryRun.run({ files, query });
-    else /** @type {HTMLElement} */ (document.querySelector('.drop')).click();
+    const all = { dry_run: true, rejects: true, max_bad_lines: 2 ** 32 - 1 };
+    const found = await send({ files, query }, all, { signal, readOnly: true }).catch((error) => {
+      // The message usually names one of these fields.
+      element.querySelector('details')?.setAttribute('open', '');
+      throw error;
+    });
+    return { load: { files, query }, found };
+  });
+  const loading = page.task(async (_, /** @type {Load} */ load, /** @type {Query} */ more) => {
+    const it = await send(load, more)
+      .catch((/** @type {Failure} */ error) => {
+        const { held_version: held, objections = [] } = error.problem;
+        if (!held) throw error;
+        const why = objections.map(({ message }) => sentence(message)).join(' ');
+        throw new Failure(`The upload is on hold and not in use. ${why} If it is correct, activate it under Versions.`);
+      })
+      .finally(changed);
+    return [
+      html`<b>The ${listName(list)} is active:</b> ${count(it.added)} added, ${count(it.dropped)} removed. `,
+      link('Look up a number', '#/lookup'),
+      it.notes.filter((text) => !text.includes('UNKNOWN until registry')).map((text) => hint(sentence(text))),
+    ];
+  });
+
+  /**
+   * It never forces: a preview does not know which numbers would be removed. A held version has all failed safety checks.
+   * @param {NonNullable<typeof preview.value>} previewed
+   */
+  async function go({ load, found }) {
+    const skipped =
+      found.failed && `${some(found.failed, 'invalid row')} will be skipped, and will not be on the list.`;
+    const doubt = implausibility(found, list.type);
+    const text = [doubt, skipped].filter(Boolean).join(' ');
+    const title = doubt ? 'This file looks too small' : 'Skip the invalid rows?';
+    const fields =
+      doubt && field('This is the complete list from the FTC', 'sure', { type: 'checkbox', required: true });
+    if (text && !(await confirmed({ title, text, fields, action: 'Load anyway' }))) return;
+    // The next file must not get this one's date and area codes.
+    files = [];
+    element.reset();
+    preview.clear();
+    loading.once(load, { max_bad_lines: found.failed });
   }
 
-  /** @param {File[]} given */
-  function take(given) {
-    files = given;
-    dryRun.clear();
-    theForm()?.requestSubmit();
+  function showPreview() {
+    if (!files.length || loading.busy) return;
+    loading.clear();
+    preview.run();
   }
 
-  const settings = () =>
-    form(
-      tryOut,
-      dropZone('Drop or choose list files. A dry run comes first.', files, take),
-      field('List date', 'list_date', { type: 'date' }),
-      field('Area codes covered', 'covers', { hint: 'from the file' }),
-      field('Phone columns', 'csv_column', { hint: 'detected' }),
-      field('Default country code', 'default_country', { hint: 'as the registry' }),
-      field('Covers all area codes', 'everywhere', { type: 'checkbox' }),
-      field('Add to the current list', 'add', { type: 'checkbox' }),
-      submit('Dry run'),
-    );
-  return {
-    /** Begins anew, for this registry. @param {string} name */
-    open(name) {
-      if (name !== registry) forget();
-      registry = name;
-      if (!loading.busy) loading.clear();
-      dryRun.clear();
-    },
-    view: () => [
-      html`<div @input=${() => dryRun.clear()}>${settings()}</div>`,
-      outcome(dryRun, (it) => [findings(it.found), row(button(`Load into ${registry}`, () => go(it)))]),
-      outcome(loading),
-    ],
-  };
+  /** @param {File[]} given @param {HTMLFormElement} form */
+  function take(given, form) {
+    [files, element] = [given, form];
+    showPreview();
+  }
+
+  const settings = [
+    field('List date', 'list_date', { type: 'date' }),
+    field('Area codes covered', 'covers', { hint: 'from the file name' }),
+    field('Phone columns', 'csv_column', { hint: 'detected' }),
+    field('Default country code', 'default_country', { hint: 'as the list' }),
+    field('Covers all area codes', 'everywhere', { type: 'checkbox' }),
+    list.type === 'federal' || list.type === 'state'
+      ? ''
+      : field('Add to the current list', 'add', { type: 'checkbox' }),
+  ];
+  const accepts =
+    list.type === 'federal'
+      ? 'One or many FTC files. You get a preview first.'
+      : 'Text, CSV, Excel or zip. You get a preview first.';
+  return () => [
+    html`<div @input=${() => preview.clear()}>${form(
+      showPreview,
+      dropZone(accepts, files, take),
+      // The FTC's file names make these unnecessary.
+      list.type === 'federal' ? moreOptions(settings) : settings,
+      files.length && !preview.value && !preview.busy ? row(primary('Preview', showPreview)) : '',
+    )}</div>`,
+    outcome(preview, (it) => [findings(it.found, list.type), row(primary('Load this list', () => go(it)))]),
+    outcome(loading, (it) => note('good', it)),
+  ];
 }

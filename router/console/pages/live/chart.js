@@ -1,5 +1,7 @@
 // A chart over time, as wide as its place and in the colours of the page.
 
+import uPlot from '/console/vendor/uPlot.esm.js';
+
 import { count } from '../../format.js';
 
 /** Lines differ by their dashes too. */
@@ -44,4 +46,4 @@ export function chart(page, label, lines) {
 }
 
 /** @param {number} seconds */
-export const clock = (seconds) => new Date(seconds * 1000).toISOString().slice(11, 19);
+export const clock = (seconds) => new Date(seconds * 1000).toLocaleTimeString('en-US', { hourCycle: 'h23' });

@@ -1,8 +1,8 @@
 // Server-sent events, read by fetch because EventSource cannot send a key.
 
 import { request } from '../../api.js';
-import { pairs, time } from '../../format.js';
-import { badge, button, field, form, html, note, select, submit, table } from '../../ui.js';
+import { pairs, phone, time } from '../../format.js';
+import { badge, button, empty, field, form, html, note, select, submit, table } from '../../ui.js';
 
 const KEPT = 100;
 /** The router sends something every 15 seconds. */
@@ -104,14 +104,19 @@ export default function events(page) {
       button(paused ? 'Resume' : 'Pause', () => restart(!paused)),
     ),
     html`<div role="status"><p class="hint">${paused ? 'Paused' : state}. Showing up to ${KEPT} recent events.</p>${failure && note('warn', failure)}</div>`,
-    table('Events', kept, {
-      Time: (it) => time(it.time),
-      Type: (it) => it.type.slice(4),
-      Severity: (it) => badge(SEVERITIES.indexOf(it.severity) > 1 ? 'warn' : '', it.severity),
-      Number: (it) => it.subject?.match(/^\+\d+$/),
-      // A verdict here is of the past.
-      Details: ({ data: { verdict, ...rest } }) =>
-        pairs({ was: verdict, ...rest, phone_number: '', suppression_id: '' }),
-    }),
+    table(
+      'Events',
+      kept,
+      {
+        Time: (it) => time(it.time),
+        Type: (it) => it.type.slice(4),
+        Severity: (it) => badge(SEVERITIES.indexOf(it.severity) > 1 ? 'warn' : '', it.severity),
+        Number: (it) => (it.subject?.startsWith('+') ? phone(it.subject) : ''),
+        // A verdict here is of the past.
+        Details: ({ data: { verdict, ...rest } }) =>
+          pairs({ was: verdict, ...rest, phone_number: '', suppression_id: '' }),
+      },
+      empty('No events yet', 'Opt-outs and list changes appear here as they happen.'),
+    ),
   ];
 }

@@ -2,6 +2,7 @@
 
 import { request } from '../../api.js';
 import { count } from '../../format.js';
+import { may } from '../../session.js';
 import { card, columns, folded, hint, shown, table, tiles } from '../../ui.js';
 import { chart, clock } from './chart.js';
 import events from './events.js';
@@ -46,7 +47,7 @@ export default function live(page) {
     'UNKNOWN per second': (it) => count(it?.unknown),
     'p99 latency (ms)': (it) => count(it?.p99),
   };
-  const feed = events(page);
+  const feed = may('dnc:stream') ? events(page) : undefined;
   return () => [
     shown(metrics, ({ sample }) => [
       hint('These figures are for the router that serves this page, across all tenants.'),
@@ -54,9 +55,9 @@ export default function live(page) {
       columns(card('Checks per second', rates.element), card('p99 request latency (ms)', times.element)),
       folded(
         'Chart data as a table',
-        table('Samples', [...samples].reverse(), { 'Time (UTC)': (it) => clock(it.at), ...figures }),
+        table('Samples', [...samples].reverse(), { Time: (it) => clock(it.at), ...figures }),
       ),
     ]),
-    card('Events', feed()),
+    feed && card('Events', feed()),
   ];
 }

@@ -1,24 +1,26 @@
-// Opt-outs: search, add and release.
+// The internal DNC list: search, add, remove and export.
 
 import { call } from '../../api.js';
-import { time } from '../../format.js';
+import { changes } from '../../changes.js';
+import { download } from '../../files.js';
+import { date, day, phone, time } from '../../format.js';
+import { may, recordedName } from '../../session.js';
 import {
   button,
-  card,
-  columns,
-  confirmed,
+  cardWith,
+  empty,
   field,
   form,
   hint,
-  outcome,
+  html,
+  link,
+  nameField,
+  primary,
   row,
   select,
   shown,
-  submit,
   table,
 } from '../../ui.js';
-import reviews from './reviews.js';
-import transfer from './transfer.js';
 
 /** @param {Page} page */
 export default function optOuts(page) {
@@ -27,98 +29,124 @@ export default function optOuts(page) {
   const found = page.task((signal, /** @type {string=} */ cursor = '') =>
     call('GET /api/v1/dnc/suppression', { query: { ...query, cursor, limit: 50 }, signal }),
   );
-  const refresh = () => found.refresh();
-  refresh();
+  const change = changes(page, () => found.refresh());
+  found.refresh();
 
   /** @param {Fields} fields */
   function search({ by, text }) {
-    query = by === 'removed' ? { removed: true } : { [by]: text };
+    query = by === 'removed' ? { removed: true } : { [by]: by === 'prefix' ? text.replace(/[^+\d]/g, '') : text };
     found.run();
   }
 
-  const adding = page.task(async (_, /** @type {Fields} */ fields, /** @type {HTMLFormElement} */ element) => {
-    const json = {
-      ...fields,
-      requested_at: fields.requested_at || undefined,
-      scope: fields.scope || 'tenant',
-      source: 'console',
-    };
-    const added = await call('POST /api/v1/dnc/suppression', { json, idempotent: true }).finally(refresh);
-    element.reset();
-    return `${added.phone_number} is now on your internal DNC list. Exemptions revoked: ${added.exemptions_ended}.`;
-  });
-
-  const releasing = page.task(async (_, /** @type {Api.Suppression} */ entry, /** @type {Fields} */ fields) => {
-    const options = {
-      path: { phone: entry.phone_number ?? '' },
-      query: { ...fields, registry: entry.registry, entry_ids: entry.suppression_id },
-      idempotent: true,
-    };
-    const { removed } = await call('DELETE /api/v1/dnc/suppression/{phone}', options).finally(refresh);
-    const done = removed ? `Removed the opt-out for ${entry.phone_number}.` : 'Nothing was removed.';
-    return `${done} Other opt-outs and lists may still apply, so check before you call.`;
-  });
+  const add = () =>
+    change.ask(
+      {
+        title: 'Add a number',
+        text: 'It is blocked immediately. Leave the brand empty to block it for all calls.',
+        action: 'Add',
+        fields: [
+          field('Phone number', 'phone_number', { type: 'tel', required: true }),
+          field('Reason', 'reason', { required: true, hint: 'Asked by email' }),
+          select('Requested by', 'origin', [
+            ['consumer', 'The consumer'],
+            ['company', 'Our company'],
+          ]),
+          field('Request date, if earlier', 'requested_at', { type: 'date' }),
+          field('Only for this brand', 'brand', { hint: 'all brands' }),
+          nameField(),
+        ],
+      },
+      async (fields) => {
+        const { phone_number, reason, origin, requested_at: requested, brand } = fields;
+        const scope = brand ? `brand ${brand}` : 'tenant';
+        const json = {
+          phone_number,
+          reason,
+          origin,
+          scope,
+          requested_at: requested || undefined,
+          added_by: recordedName(fields),
+          source: 'console',
+        };
+        const added = await call('POST /api/v1/dnc/suppression', { json, idempotent: true });
+        const ended = added.exemptions_ended ? ' Its exemptions have ended.' : '';
+        return [`${phone(added.phone_number)} is now on your internal DNC list.${ended}`, added.notes?.map(hint)];
+      },
+    );
 
   /** @param {Api.Suppression} entry */
-  async function release(entry) {
-    const fields = await confirmed(
-      `Remove the opt-out for ${entry.phone_number}?`,
-      `This opt-out (${entry.reason}) will no longer block calls. The removal is recorded.`,
-      'Remove',
-      field('Reason for removal', 'reason', { required: true }),
-      field('Removed by', 'removed_by', { required: true }),
+  const remove = ({ phone_number: number = '', reason, registry, suppression_id: id }) =>
+    change.ask(
+      {
+        title: `Remove the opt-out for ${phone(number)}?`,
+        text: `This opt-out (${reason}) will no longer block calls. The removal is recorded.`,
+        action: 'Remove',
+        danger: true,
+        fields: [field('Reason for removal', 'reason', { required: true }), nameField()],
+      },
+      async (fields) => {
+        const query = { reason: fields.reason, removed_by: recordedName(fields), registry, entry_ids: id };
+        const options = { path: { phone: number }, query, idempotent: true };
+        const { removed } = await call('DELETE /api/v1/dnc/suppression/{phone}', options);
+        const done = removed ? `Removed the opt-out for ${phone(number)}.` : 'Nothing was removed.';
+        return `${done} Other opt-outs and lists may still apply, so check before you call.`;
+      },
     );
-    if (fields) releasing.once(entry, fields);
-  }
+
+  const exportAll = () => change.run(() => download(`opt-outs-${day()}.csv`, 'GET /api/v1/dnc/suppression/export', {}));
+
+  const nothing = () =>
+    Object.values(query).some(Boolean)
+      ? empty(
+          'No opt-out matches',
+          'Other lists and rules may still block a number.',
+          link('Look up a number', '#/lookup'),
+        )
+      : empty(
+          'No opt-outs yet',
+          'Agents add them from their screen. If you have a list from another system, import it before you call.',
+          link('Import your list', '#/opt-outs/import', { style: 'button' }),
+        );
 
   const entries = (/** @type {Api.Suppressions} */ { suppressions, cursor }) => [
-    table(cursor ? 'Opt-outs on this page' : 'Opt-outs', suppressions, {
-      Number: (it) => it.phone_number,
-      Reason: (it) => [it.reason, hint(`requested by ${it.origin}, applies to ${it.scope}`)],
-      Added: (it) => [
-        time(it.added_at),
-        hint(`by ${it.added_by}${it.requested_at ? `, requested ${it.requested_at.slice(0, 10)}` : ''}`),
-      ],
-      Expires: (it) => it.expires_at?.slice(0, 10) || 'never',
-      Removal: (it) =>
-        it.removal
-          ? [time(it.removal.removed_at), hint(`${it.removal.removed_by}: ${it.removal.reason}`)]
-          : button('Remove', () => release(it), it.phone_number),
-    }),
-    suppressions.length ? '' : hint('Other lists and rules may still apply, so check before you call.'),
+    table(
+      'Opt-outs',
+      suppressions,
+      {
+        Number: (it) => html`<b>${phone(it.phone_number)}</b>`,
+        Reason: (it) => [it.reason, hint(`Requested by ${it.origin === 'company' ? 'our company' : 'the consumer'}`)],
+        'Applies to': (it) => [
+          it.scope === 'tenant' ? 'All calls' : it.scope,
+          it.expires_at && hint(`until ${date(it.expires_at)}`),
+        ],
+        Added: (it) => [
+          time(it.added_at),
+          hint(`by ${it.added_by}${it.requested_at ? `, requested ${date(it.requested_at)}` : ''}`),
+        ],
+        [query.removed ? 'Removed' : 'Actions']: (it) =>
+          it.removal
+            ? [time(it.removal.removed_at), hint(`${it.removal.removed_by}: ${it.removal.reason}`)]
+            : may('dnc:write')
+              ? button('Remove', () => remove(it), phone(it.phone_number))
+              : '',
+      },
+      cursor ? hint('No match on this page.') : nothing(),
+    ),
     cursor ? row(button('Next page', () => found.refresh(cursor))) : '',
   ];
 
   const searchForm = form(
     search,
     select('Search by', 'by', [
-      ['number', 'number'],
-      ['prefix', 'first digits'],
-      'reason',
-      ['added_by', 'added by'],
-      ['removed', 'all removed opt-outs'],
+      ['number', 'Phone number'],
+      ['prefix', 'First digits'],
+      ['reason', 'Reason'],
+      ['added_by', 'Added by'],
+      ['removed', 'All removed opt-outs'],
     ]),
     field('Search for', 'text', { hint: 'all' }),
-    submit('Search'),
+    html`<button>Search</button>`,
   );
-  const addForm = form(
-    (fields, element) => adding.once(fields, element),
-    field('Phone number', 'phone_number', { type: 'tel', required: true }),
-    field('Reason', 'reason', { required: true }),
-    field('Added by', 'added_by', { required: true }),
-    select('Requested by', 'origin', [
-      ['consumer', 'the consumer'],
-      ['company', 'the company'],
-    ]),
-    field('Request date, if earlier', 'requested_at', { type: 'date' }),
-    field('Applies to', 'scope', { hint: 'tenant, or brand NAME' }),
-    submit('Add'),
-  );
-  const files = transfer(page, refresh);
-  const replies = reviews(page, refresh);
-  return () => [
-    replies(),
-    card('Search', searchForm, outcome(releasing), shown(found, entries)),
-    columns(card('Add an opt-out', addForm, outcome(adding)), card('Import and export', files())),
-  ];
+  const actions = [button('Export as CSV', exportAll), may('dnc:check') ? primary('Add a number', add) : ''];
+  return () => cardWith('Opt-outs', actions, searchForm, change.view(), shown(found, entries));
 }

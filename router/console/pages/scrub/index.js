@@ -3,8 +3,27 @@
 import { call, Failure, request } from '../../api.js';
 import { dropZone, save } from '../../files.js';
 import { some } from '../../format.js';
-import { button, card, field, form, hint, html, note, outcome, row, select, shown, submit, table } from '../../ui.js';
+import { recordedName, session } from '../../session.js';
+import {
+  button,
+  card,
+  field,
+  form,
+  hint,
+  html,
+  moreOptions,
+  note,
+  outcome,
+  primary,
+  row,
+  select,
+  shown,
+  submit,
+  table,
+} from '../../ui.js';
+import { sentence } from '../../words.js';
 import { members, unpack } from '../../zip.js';
+import { callFields } from '../check/checks.js';
 import { summary } from './summary.js';
 
 const ROUTE = 'POST /api/v1/dnc/scrub';
@@ -59,15 +78,15 @@ export default function scrub(page) {
       throw error;
     });
   });
-  const results = page.task(async (signal, /** @type {Fields} */ { brand, campaign, mode }) => {
-    if (!preview.value) throw new Failure('Choose a lead file, and review its columns first.');
+  const results = page.task(async (signal, /** @type {Fields} */ { mode, with_hours: hours, ...call }) => {
     if (chosen?.length === 0) throw new Failure('Select at least one phone column.');
-    const query = { brand, campaign, checked_by: 'console', [mode]: mode !== 'split' };
+    const query = { ...call, with_hours: !!hours, checked_by: recordedName() || 'console', [mode]: mode !== 'split' };
     const zip = await request(ROUTE, upload(signal, query), (response) => response.blob());
     const contents = await members(zip);
     const json = contents.find(({ name }) => name === 'receipt.json');
     /** @type {ScrubReceipt} */
     const receipt = JSON.parse(await (await unpack(zip, json)).text());
+    session.hasScrubbed = true;
     return { zip, contents, receipt };
   });
   const saving = page.task(async (signal, /** @type {string} */ name, /** @type {Blob | Promise<Blob>} */ content) => {
@@ -107,7 +126,7 @@ export default function scrub(page) {
   function start(fields) {
     if (results.busy) return;
     discardResults();
-    results.run(fields);
+    results.run(fields).then(() => document.querySelector('.tiles')?.closest('section')?.scrollIntoView());
   }
 
   /** @param {string} work what the router does after the upload */
@@ -149,13 +168,17 @@ export default function scrub(page) {
   const remarks = ({ tables, notes }) => [
     hint('Review the phone columns below. Nothing is checked until you select Scrub.'),
     tables.length > 1 ? hint('If you change the phone columns, the same positions apply to every sheet.') : '',
-    notes.map((it) => note('', it)),
+    notes.map((it) => note('', sentence(it))),
   ];
 
   /** @param {NonNullable<typeof results.value>} value */
   const downloads = ({ zip, contents }) =>
     row(
-      contents.map((it) => button(`Download ${it.name}`, () => saving.run(it.name, unpack(zip, it)))),
+      contents.map((it) =>
+        (it.name.startsWith('clean') ? primary : button)(`Download ${it.name}`, () =>
+          saving.run(it.name, unpack(zip, it)),
+        ),
+      ),
       button('Download all as zip', () => saving.run('scrub.zip', zip)),
     );
 
@@ -168,9 +191,9 @@ export default function scrub(page) {
   }
   const countryField = html`<label>Default country code<input placeholder="1" @input=${changeCountry} /></label>`;
   const settings = [
-    field('Brand', 'brand', { hint: 'any' }),
-    field('Campaign', 'campaign', { hint: 'any' }),
+    callFields(),
     select('If a row has a blocked number', 'mode', MODES),
+    field('Add time zone and calling hours columns', 'with_hours', { type: 'checkbox' }),
     submit('Scrub'),
   ];
   return () => [
@@ -178,21 +201,22 @@ export default function scrub(page) {
       'Lead file',
       form(
         previewAgain,
-        dropZone('Drop or choose a lead file: CSV or an Excel workbook.', files, take),
-        countryField,
+        dropZone('CSV or Excel. You get a preview first.', files, take),
+        moreOptions(countryField),
         typed === undefined ? '' : naming,
         files.length && (typed !== undefined || !(preview.value || preview.busy)) ? submit('Preview') : '',
       ),
       html`<div role="status">${preview.busy ? progress('Reading the file') : shown(preview, remarks)}</div>`,
     ),
     preview.value?.tables.map(columnsOf),
-    card(
-      'Options',
-      html`<div @input=${discardResults}>${form(start, settings)}</div>`,
-      html`<div role="status">${results.busy ? progress('Checking the numbers') : shown(results, () => hint('The scrub is complete.'))}
+    preview.value &&
+      card(
+        'Options',
+        html`<div @input=${discardResults}>${form(start, settings)}</div>`,
+        html`<div role="status">${results.busy ? progress('Checking the numbers') : shown(results, () => hint('The scrub is complete.'))}
         ${canceled ? note('', 'The scrub was canceled.') : ''}</div>`,
-      results.busy ? row(button('Cancel', discardResults)) : '',
-    ),
+        results.busy ? row(button('Cancel', discardResults)) : '',
+      ),
     results.value && card('Results', summary(results.value.receipt), downloads(results.value), outcome(saving)),
   ];
 }

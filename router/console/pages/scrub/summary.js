@@ -1,25 +1,8 @@
 // The receipt of a scrub, in a call center's words.
 
-import { count, some, time, words } from '../../format.js';
-import { hint, html, note, table, tiles } from '../../ui.js';
-
-/** @type {Record<string, string>} */
-const REASONS = {
-  consumer_opt_out: 'Asked not to be called',
-  internal_suppression: 'On your internal DNC list',
-  litigation_list: 'Known litigator',
-  matched_suppression_rule: 'Blocked by one of your rules',
-  state_dnc_registry: 'On a state DNC list',
-  federal_dnc_registry: 'On the National DNC list',
-  wireless_list: 'Wireless number',
-  partner_list: "On a partner's DNC list",
-  not_covered: "Can't verify: a required DNC list is missing",
-  stale: "Can't verify: a DNC list has expired",
-  unavailable: "Can't verify: part of the service was unavailable",
-  restored: "Can't verify: the service was restored from a backup",
-  invalid: 'Invalid phone number or unreadable row',
-  no_number: 'No phone number',
-};
+import { count, some, time } from '../../format.js';
+import { hint, html, link, note, table, tiles } from '../../ui.js';
+import { reasonText, sentence } from '../../words.js';
 
 /** @param {ScrubReceipt} receipt */
 export function summary(receipt) {
@@ -27,18 +10,18 @@ export function summary(receipt) {
   const reasons = Object.entries(receipt.blocked_by_reason).sort((a, b) => b[1] - a[1]);
   const checked = new Set(receipt.tables.flatMap((it) => it.phone_columns));
   const validity = receipt.valid_until
-    ? `Valid until ${time(receipt.valid_until)}.`
+    ? ['Valid until ', time(receipt.valid_until), '.']
     : 'No expiration date was reported.';
   return [
     unknown
       ? note(
           'warn',
-          html`<b>Do not call ${some(unknown, 'number')} that could not be verified (UNKNOWN).</b><p>${receipt.unknown_advice}</p>`,
+          html`<b>Do not call ${some(unknown, 'number')} that could not be verified (UNKNOWN).</b><p>${sentence(receipt.unknown_advice ?? '')} ${link('Go to DNC lists', '#/lists')}</p>`,
         )
       : '',
     tiles({ 'Clean rows': count(rows.clean), 'Blocked rows': count(rows.blocked), 'Total rows': count(rows.total) }),
     table('Blocked rows by reason', reasons, {
-      Reason: ([reason]) => REASONS[reason] ?? words(reason),
+      Reason: ([reason]) => reasonText(reason),
       Rows: ([, many]) => count(many),
     }),
     note('info', html`<b>${validity}</b> ${receipt.limits}`),
@@ -47,7 +30,7 @@ export function summary(receipt) {
       : '',
     blanked ? hint(`Blanked ${some(blanked, 'blocked number')} in clean rows.`) : '',
     escaped ? hint(`Added an apostrophe to ${some(escaped, 'cell')} that a spreadsheet would run as a formula.`) : '',
-    receipt.notes.map(hint),
-    hint(`Checked ${[...checked].join(', ')} in ${receipt.input.name}. Scrub ID: ${receipt.scrub_id}`),
+    receipt.notes.map((it) => hint(sentence(it))),
+    hint(`Checked ${[...checked].join(', ')} in ${receipt.input.name}.`),
   ];
 }

@@ -1,0 +1,110 @@
+// Why a number has its verdict, in sentences, without hashes or IDs.
+
+import { clock, date, formatted, listed, time } from '../../format.js';
+import { icon } from '../../icons.js';
+import { placeName } from '../../places.js';
+import { hint, html, link } from '../../ui.js';
+import { BASES, listName, reasonText, sentence, TECHNOLOGIES } from '../../words.js';
+
+/** @typedef {[tone: Tone, text: unknown, detail?: unknown]} Fact */
+
+/** The list of a missing or expired part, and what is wrong with it. @type {Record<string, string>} */
+const FAULTS = {
+  stale: 'has expired',
+  never_loaded: 'has not been loaded',
+  not_covered: 'has not been loaded for this area code',
+  not_held: 'is not in your subscription for this number',
+  disabled: 'is turned off',
+};
+
+/** The time on the called person's clock, which differs if an area code spans time zones. @param {Api.CallingHours} hours @param {string | number} at */
+export const localTime = (hours, at) => listed([...new Set(hours.time_zones.map((zone) => clock(at, zone)))], 3);
+
+/** @param {Api.CallingHours} hours */
+export const whereIs = (hours) => listed(hours.places.map(placeName), 2);
+
+/** @param {Api.Answer} answer @param {Api.Suppression[]} optOuts @returns {Fact[]} */
+function internal({ evidence, reasons, verdict }, optOuts) {
+  const ids = evidence.flatMap((it) => it.suppression_id ?? []);
+  const known = optOuts.filter((it) => ids.includes(it.suppression_id ?? ''));
+  /** @type {Fact[]} */
+  const facts = known.map((it) => [
+    'bad',
+    `${it.origin === 'company' ? 'Added to your internal DNC list' : 'Asked not to be called'} on ${formatted(it.requested_at || it.added_at || 0, { dateStyle: 'medium' })}`,
+    `Taken by ${it.added_by}. Reason: ${it.reason}`,
+  ]);
+  const general = reasonText(reasons.includes('consumer_opt_out') ? 'consumer_opt_out' : 'internal_suppression');
+  if (known.length < ids.length) facts.push(['bad', general]);
+  // Only for CLEAR is it certain that everything was looked at.
+  if (verdict === 'CLEAR') facts.push(['', 'Not on your internal DNC list']);
+  for (const it of evidence) if (it.rule_id) facts.push(['bad', 'Blocked by one of your rules', it.rule]);
+  return facts;
+}
+
+/** @param {Api.Answer} answer @returns {Fact[]} */
+function lists({ evidence, exemption, missing = [], unknown_cause: cause }) {
+  /** @type {Fact[]} */
+  const facts = [];
+  for (const it of evidence.filter((it) => !it.suppression_id && !it.rule_id)) {
+    const dated = `List dated ${date(it.list_date)}`;
+    if (it.lifted) facts.push(['info', `On the ${listName(it)}, but exempt: ${BASES[exemption?.ground ?? '']}`, dated]);
+    else if (it.listed) facts.push(['bad', `On the ${listName(it)}`, dated]);
+    else if (!missing.some(({ registry }) => registry === it.registry))
+      facts.push(['', `Not on the ${listName(it)}`, dated]);
+  }
+  for (const it of missing) {
+    const isPlain = it.registry && FAULTS[it.fault] && !it.message.includes('future');
+    const text = isPlain ? `Can't verify: the ${listName(it)} ${FAULTS[it.fault]}` : `Can't verify: ${it.message}`;
+    facts.push([
+      'warn',
+      text,
+      link('Go to DNC lists', '#/lists', { handover: it.registry }) || 'Tell your supervisor.',
+    ]);
+  }
+  if (cause && !missing.length && !['outside_hours', 'no_consent'].includes(cause))
+    facts.push([
+      'warn',
+      reasonText(cause),
+      link('See what needs attention', '#/') || 'Try again, then tell your supervisor.',
+    ]);
+  return facts;
+}
+
+/** @param {Api.Answer} answer @returns {Fact[]} */
+function policies({ hours, consent, verdict }) {
+  if (verdict === 'LISTED') return [];
+  /** @type {Fact[]} */
+  const facts = [];
+  if (hours?.allowed) facts.push(['', 'Within calling hours', hours.until && ['Until ', time(hours.until)]]);
+  if (hours && !hours.allowed) {
+    const next = hours.next_allowed
+      ? ['Calling hours open ', time(hours.next_allowed), '.']
+      : 'No time to call is in sight.';
+    facts.push(['warn', sentence(hours.rule ?? 'outside calling hours'), next]);
+  }
+  if (consent && !consent.allowed) {
+    const how = consent.technology
+      ? `How you call: ${TECHNOLOGIES[consent.technology]}. `
+      : 'Your company has not said how it calls, so the strictest rule applies. Choose “How you call” under More options. ';
+    const recorded =
+      consent.recorded === 'none' ? 'none is on record' : `only ${consent.recorded} consent is on record`;
+    facts.push([
+      'warn',
+      `This kind of call needs ${consent.required} consent, and ${recorded}`,
+      [how, link('Set the default', '#/hours')],
+    ]);
+  }
+  return facts;
+}
+
+/** @type {Record<Tone, [rank: number, icon: Icon]>} */
+const MARKS = { bad: [0, 'ban'], warn: [1, 'alert'], info: [2, 'check'], good: [3, 'check'], '': [3, 'check'] };
+
+/** @param {Api.Answer} answer @param {Api.Suppression[]} optOuts the number's, if the user may see them */
+export function facts(answer, optOuts = []) {
+  const all = [...internal(answer, optOuts), ...lists(answer), ...policies(answer)];
+  all.sort((a, b) => MARKS[a[0]][0] - MARKS[b[0]][0]);
+  const line = (/** @type {Fact} */ [tone, text, detail]) =>
+    html`<li class=${tone}>${icon(MARKS[tone][1])}<div><b>${text}</b>${hint(detail)}</div></li>`;
+  return [html`<ul class="facts">${all.map(line)}</ul>`, answer.notes?.map((it) => hint(sentence(it)))];
+}

@@ -1,0 +1,66 @@
+// How a tenant calls, and whether calling hours and consent block calls.
+
+import { call } from '../../api.js';
+import { may } from '../../session.js';
+import { form, hint, html, select, submit } from '../../ui.js';
+import { TECHNOLOGIES } from '../../words.js';
+
+/** @type {Choice[]} */
+const MODES = [
+  ['enforce', 'Block the call'],
+  ['report', 'Only warn'],
+  ['off', 'Do not check'],
+];
+
+/** @param {object} json */
+export const patchPolicies = (json) => call('PATCH /api/v1/dnc/policies', { json, seconds: 40 });
+
+/** @param {Api.Policies} policies */
+export const ownDefaults = (policies) => policies.defaults.find((it) => !it.campaign);
+
+/** @param {Api.Policies} policies @param {Changes} change */
+export function settings(policies, change) {
+  const own = ownDefaults(policies);
+  /** @param {Fields} fields */
+  const save = ({ hours, consent, technology, purpose, channel }) =>
+    change.run(() =>
+      patchPolicies({ hours, consent, defaults: [{ technology, purpose, channel }] }).then(
+        () => 'Saved. This applies to the next check.',
+      ),
+    );
+  const fields = form(
+    save,
+    select('How you call', 'technology', [['', 'Choose one'], ...Object.entries(TECHNOLOGIES)], {
+      value: own?.technology,
+      required: true,
+    }),
+    select(
+      'Purpose',
+      'purpose',
+      [
+        ['marketing', 'Sales or marketing'],
+        ['informational', 'Information only'],
+      ],
+      { value: own?.purpose },
+    ),
+    select(
+      'Channel',
+      'channel',
+      [
+        ['voice', 'Voice calls'],
+        ['text', 'Text messages'],
+      ],
+      { value: own?.channel },
+    ),
+    html`<div class="wide"></div>`,
+    select('Outside calling hours', 'hours', MODES, { value: policies.hours }),
+    select('Without the required consent', 'consent', MODES, { value: policies.consent }),
+    may('dnc:write') ? submit('Save') : '',
+  );
+  return [
+    hint(
+      'Federal and state hours are built in. With “Only warn”, agents see a warning, but your dialer is still told that it may call.',
+    ),
+    html`<fieldset ?disabled=${!may('dnc:write')} aria-label="How you call, and what blocks a call">${fields}</fieldset>`,
+  ];
+}

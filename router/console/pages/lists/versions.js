@@ -1,0 +1,139 @@
+// The versions and the load history of a list, and changes to the list as a whole.
+
+import { call } from '../../api.js';
+import { changes } from '../../changes.js';
+import { count, date, some, time } from '../../format.js';
+import { may } from '../../session.js';
+import { badge, button, cardWith, empty, folded, hint, note, shown, table } from '../../ui.js';
+import { listName, sentence } from '../../words.js';
+
+/** @type {Record<string, [Tone, string]>} */
+const STATES = {
+  active: ['good', 'Active'],
+  held: ['warn', 'On hold'],
+  kept: ['', 'Earlier'],
+  staging: ['info', 'Loading'],
+  discarded: ['', 'Discarded'],
+  done: ['good', 'Loaded'],
+  skipped: ['', 'Nothing new'],
+  failed: ['bad', 'Failed'],
+};
+const stateOf = (/** @type {string} */ state) => badge(...(STATES[state] ?? ['', state]));
+
+/** @param {Api.Syncs} syncs */
+const history = ({ syncs, running, next_sync: next }) => [
+  running ? note('info', 'A load has been running since ', time(running.started_at), '.') : '',
+  next ? hint(['Next automatic download: ', time(next)]) : '',
+  syncs.length
+    ? folded(
+        'Load history',
+        table('Load history', syncs, {
+          Started: (it) => time(it.started_at),
+          Result: (it) => stateOf(it.status),
+          Details: (it) =>
+            it.version
+              ? `${count(it.records_added)} added, ${count(it.records_removed)} removed`
+              : sentence(it.message ?? ''),
+        }),
+      )
+    : '',
+];
+
+/** @param {Page} page @param {ListName} list @param {() => void} changed */
+export default function versions(page, list, changed) {
+  const [path, name, mayWrite] = [{ id: list.registry }, listName(list), may('dnc:write')];
+  const state = page.poll(5, (signal) =>
+    Promise.all([
+      call('GET /api/v1/dnc/registries/{id}', { path, signal }),
+      call('GET /api/v1/dnc/registries/{id}/syncs', { path, query: { limit: 20 }, signal }),
+    ]),
+  );
+  const change = changes(page, changed);
+  const activated = (/** @type {Api.Activated} */ it) =>
+    [`Version ${it.version} of the ${name} is now active.`, ...(it.notes ?? []).map(sentence)].join(' ');
+
+  /** @param {number} from */
+  function rollBack(from) {
+    const text = `The previous version becomes active. Numbers that are only in version ${from} will no longer be on this list.`;
+    change.ask({ title: `Roll back the ${name}?`, text, action: 'Roll back', danger: true }, () =>
+      call('POST /api/v1/dnc/registries/{id}/rollback', { path, query: { from }, seconds: 120 }).then(activated),
+    );
+  }
+
+  /** @param {Api.Version} it */
+  function activate({ version, state, report }) {
+    const force = state === 'held';
+    const against = (force && report?.objections.map((it) => `Failed safety check: ${it.message}.`)) || [];
+    const text = ['Numbers that are only in the current version will no longer be on this list.', ...against].join(' ');
+    const options = { path: { ...path, version }, query: { force }, seconds: 120 };
+    change.ask(
+      { title: `Activate version ${version}?`, text, action: force ? 'Activate anyway' : 'Activate', danger: true },
+      () => call('POST /api/v1/dnc/registries/{id}/versions/{version}/activate', options).then(activated),
+    );
+  }
+
+  /** @param {number} numbers */
+  function remove(numbers) {
+    const text = `No tenant will be checked against it, so its ${some(numbers, 'number')} may become safe to call. This cannot be undone.`;
+    change.ask({ title: `Remove the ${name}?`, text, action: 'Remove', danger: true }, () =>
+      call('DELETE /api/v1/dnc/registries/{id}', { path, seconds: 60 }).then(() => `Removed the ${name}.`),
+    );
+  }
+
+  const sync = () =>
+    change.run(() =>
+      call('POST /api/v1/dnc/registries/{id}/sync', { path }).then((it) => it.error ?? 'The download has started.'),
+    );
+  const enable = () =>
+    change.run(() =>
+      call('PATCH /api/v1/dnc/registries/{id}', { path, json: { enabled: true } }).then(() => 'The list is on.'),
+    );
+
+  /** @param {Api.Registry} it */
+  const actions = (it) => [
+    it.enabled ? '' : button('Turn on', enable),
+    it.url ? button('Download now', sync) : '',
+    it.type === 'federal' ? '' : button('Remove this list', () => remove(it.numbers)),
+  ];
+
+  /** @param {Api.Registry} registry */
+  const all = ({ versions, waivers }) => [
+    waivers.map((it) => note('warn', `This list is waived for area codes ${it.areas}: ${it.because}.`)),
+    table(
+      'Versions',
+      versions,
+      {
+        Version: (it) => [`${it.version} `, stateOf(it.state)],
+        'List date': (it) => date(it.oldest_list_date),
+        Uploaded: (it) => time(it.begun_at),
+        Numbers: ({ numbers, report: it }) => [
+          count(numbers),
+          it &&
+            hint(
+              `${count(it.added)} added, ${count(it.dropped)} removed${it.failed ? `, ${count(it.failed)} invalid` : ''}`,
+            ),
+          it?.objections.map(({ message }) => hint(sentence(message))),
+        ],
+        Actions(it) {
+          if (!mayWrite) return '';
+          if (it.active) return it.parent ? button('Roll back', () => rollBack(it.version)) : '';
+          return ['kept', 'held'].includes(it.state)
+            ? button('Activate', () => activate(it), `version ${it.version}`)
+            : '';
+        },
+      },
+      empty('No versions yet', 'Each upload becomes a version that you can roll back.'),
+    ),
+  ];
+
+  return {
+    refresh: () => state.refresh(),
+    view: () =>
+      cardWith(
+        'Versions',
+        mayWrite && state.value ? actions(state.value[0]) : '',
+        change.view(),
+        shown(state, ([registry, syncs]) => [all(registry), history(syncs)]),
+      ),
+  };
+}

@@ -1,0 +1,87 @@
+// Importing opt-outs from a file. The router reads the file.
+
+import { call } from '../../api.js';
+import { recordedName } from '../../session.js';
+import { card, field, link, moreOptions, nameField } from '../../ui.js';
+import { fileRequest, importer } from '../../upload.js';
+
+/** The media type of one of the router's own exports; nothing for any other file. @param {File} file */
+async function exportType(file) {
+  const [head] = (await file.slice(0, 4096).text()).split('\n');
+  if (!head.includes('suppression_id')) return undefined;
+  return head.startsWith('{') ? 'application/x-ndjson' : 'text/csv';
+}
+
+/** That route has no dry run. @param {File} body @param {string} type @param {Query} query @returns {Promise<Api.UploadResult>} */
+async function sendExport(body, type, query) {
+  const none = {
+    request_id: '',
+    columns: [],
+    valid: 0,
+    applied: 0,
+    rejected: 0,
+    superseded: 0,
+    removed: 0,
+    lines: [],
+    rejects: '',
+  };
+  if (query.dry_run)
+    return {
+      ...none,
+      valid: NaN,
+      notes: ['This is an export. Its entries keep their dates and reasons, and none is added twice.'],
+    };
+  const it = await call('POST /api/v1/dnc/suppression/import', {
+    body,
+    headers: { 'content-type': type },
+    seconds: 3600,
+  });
+  const notes = [`Already present: ${it.unchanged}. Skipped as expired: ${it.ended}.`];
+  return { ...none, applied: it.added, rejected: it.refused, lines: it.refused_lines, notes };
+}
+
+/** A version 4 UUID. `crypto.randomUUID` is missing on pages without TLS. */
+const newId = () =>
+  'xxxxxxxx-xxxx-4xxx-8xxx-xxxxxxxxxxxx'.replace(/x/g, () =>
+    (crypto.getRandomValues(new Uint8Array(1))[0] % 16).toString(16),
+  );
+
+/** @param {Page} page @param {() => void} changed */
+export function optOutImporter(page, changed) {
+  /** Each preview has its own ID, so that a retry of its import adds nothing twice. */
+  let id = '';
+  /** @type {Upload['send']} */
+  async function send(file, fields, more, signal) {
+    const type = await exportType(file);
+    if (type) return sendExport(file, type, more);
+    if (more.dry_run) id = newId();
+    const { reason, csv_column, default_country, date_column: date } = fields;
+    const query = {
+      reason,
+      csv_column,
+      default_country,
+      column: date && `requested_at=${date}`,
+      partial: true,
+      request_id: id,
+    };
+    const options = fileRequest(file, { ...query, added_by: recordedName(fields), ...more });
+    return call('POST /api/v1/dnc/suppression/upload', { ...options, signal });
+  }
+  const fields = [
+    field('Reason, for rows without one', 'reason', { value: 'Earlier opt-out', required: true }),
+    nameField(),
+    moreOptions(
+      field('Phone columns', 'csv_column', { hint: 'detected' }),
+      field('Request date column', 'date_column', { hint: 'detected' }),
+      field('Default country code', 'default_country', { hint: '1' }),
+    ),
+  ];
+  const accepts = 'CSV, Excel or a plain list of numbers. You get a preview first.';
+  return importer(page, { noun: 'opt-out', accepts, fields, send, next: link('See the list', '#/opt-outs') }, changed);
+}
+
+/** @param {Page} page */
+export default function importOptOuts(page) {
+  const view = optOutImporter(page, () => {});
+  return () => card('Import opt-outs', view());
+}

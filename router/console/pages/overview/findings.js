@@ -1,0 +1,103 @@
+// The router's findings, each with the page that fixes it instead of a shell command.
+
+import { listed, some, time } from '../../format.js';
+import { icon } from '../../icons.js';
+import { stateName } from '../../places.js';
+import { may, session } from '../../session.js';
+import { hint, html, link } from '../../ui.js';
+import { listName, sentence } from '../../words.js';
+import { areaCodes } from '../lists/age.js';
+
+/** @type {Record<string, [Tone, Icon]>} */
+const MARKS = { critical: ['bad', 'ban'], warning: ['warn', 'alert'], info: ['', 'alert'] };
+
+/** The page that fixes a finding, by the start of its code. @type {[RegExp, string, string][]} */
+const FIXES = [
+  [/^list_held/, 'Review it', '#/lists'],
+  [/^list_/, 'Upload the list', '#/lists'],
+  [/^state_list/, 'Add state lists', '#/lists'],
+  [/^(registry_|sync_|waiver)/, 'Go to DNC lists', '#/lists'],
+  [/^webhook_/, 'Go to Webhooks', '#/webhooks'],
+  [/^key_/, 'Go to API keys', '#/keys'],
+  [/^tenant_/, 'Go to Tenants', '#/tenants'],
+  [/backup/, 'Go to Backups', '#/backups'],
+  [/^exemption/, 'Import a new file', '#/exemptions/import'],
+  [/^(polic|consent|hours|closure)/, 'Go to Calling hours', '#/hours'],
+  [/^(cluster_|certificate|archive_|audit_)/, 'Go to Operations', '#/operations'],
+];
+
+const isAboutList = (/** @type {Api.Finding} */ it) => /^(list_|registry_|sync_|waiver)/.test(it.code);
+
+/** A cluster-wide user gets the findings of all tenants. @param {Api.Finding[]} all @param {Api.ListCoverage[]} lists */
+export const ofThisTenant = (all, lists) =>
+  all.filter(
+    (it) =>
+      (!it.tenant || !session.tenant || it.tenant === session.tenant) &&
+      (!isAboutList(it) || lists.some(({ registry }) => registry === it.subject)) &&
+      // Most companies buy only the area codes that they call. The coverage shows which.
+      !(it.code === 'list_incomplete' && it.severity === 'info'),
+  );
+
+/** @param {Api.Finding} finding @param {Api.ListCoverage | undefined} list @returns {[title: string, detail: unknown]} */
+function describe({ code, message, fix }, list) {
+  const name = list && `The ${listName(list)}`;
+  if (list && code === 'list_expired') {
+    const areas = areaCodes(list, 'expired');
+    return [
+      `${name} has expired`,
+      `${areas.length ? `Numbers in ${listed(areas)}` : 'Its numbers'} are blocked until you upload a newer file.`,
+    ];
+  }
+  if (list && code === 'list_expiring')
+    return [
+      `${name} ${list.days_left ? `has ${some(list.days_left, 'day')} left` : 'is on its last day'}`,
+      ['Upload a newer file before ', time(list.expires_at), ', or calls will be blocked.'],
+    ];
+  if (name && code === 'list_missing')
+    return [`${name} is not loaded`, 'The numbers that it must cover are blocked until you upload it.'];
+  if (list && code === 'list_incomplete')
+    return [
+      `${name} is incomplete`,
+      `Numbers in ${listed(areaCodes(list, 'missing'))} are blocked until you upload them.`,
+    ];
+  if (name && code === 'list_held')
+    return [`${name} has an upload on hold`, 'It failed a safety check, so the earlier list is still in use.'];
+  if (name && code === 'sync_failed') return [`${name} failed to load`, 'The load history says why.'];
+  const states = code === 'state_list_missing' && message.match(/\b[A-Z]{2}\b/g)?.map(stateName);
+  if (states)
+    return [
+      'A state DNC list is missing',
+      `You cover ${listed(states)}, where the state keeps its own list. Load it before you call there.`,
+    ];
+  if (code === 'backup_off') return ['Automatic backups are off', 'If the servers are lost, so are your opt-outs.'];
+  const [title, ...rest] = sentence(message).split(': ');
+  // The fix is for whoever runs the servers, and usually is a command.
+  return [
+    title,
+    [
+      sentence(rest.join(': ')),
+      may('cluster:admin', 'cluster-wide') && !FIXES.some(([it]) => it.test(code))
+        ? html` Fix: <code>${fix}</code>`
+        : '',
+    ],
+  ];
+}
+
+/** @param {Api.Finding[]} all @param {Api.ListCoverage[]} lists */
+export function findings(all, lists) {
+  /** @param {Api.Finding} it */
+  function item(it) {
+    const [tone, symbol] = MARKS[it.severity];
+    const [title, detail] = describe(
+      it,
+      lists.find(({ registry }) => isAboutList(it) && registry === it.subject),
+    );
+    const [, text = '', path = ''] = FIXES.find(([pattern]) => pattern.test(it.code)) ?? [];
+    const mayFix = path !== '#/lists' || may('dnc:write', 'cluster-wide');
+    const action =
+      (mayFix && link(text, path, { handover: isAboutList(it) ? (it.subject ?? '') : '', style: 'button' })) ||
+      hint('Ask the person who runs dnc.');
+    return html`<li class=${tone}>${icon(symbol)}<div><b>${title}</b>${hint(detail)}</div>${action}</li>`;
+  }
+  return html`<ul class="facts">${all.map(item)}</ul>`;
+}

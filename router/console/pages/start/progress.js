@@ -1,0 +1,33 @@
+// The steps of the first run, and which are done. That is read from the cluster, so everyone sees the same.
+
+import { call } from '../../api.js';
+import { may, session } from '../../session.js';
+
+export const STEPS = [
+  { id: 'federal', title: 'Load the National DNC Registry', isRequired: true },
+  { id: 'optOuts', title: 'Import your existing opt-outs', isRequired: false },
+  { id: 'customers', title: 'Import your customers', isRequired: false },
+  { id: 'hours', title: 'Set calling hours and consent', isRequired: true },
+  { id: 'dialer', title: 'Connect your dialer', isRequired: false },
+  { id: 'scrub', title: 'Scrub your first lead file', isRequired: false },
+];
+
+/** @param {AbortSignal} signal @returns {Promise<Record<string, boolean>>} */
+export async function progress(signal) {
+  const [{ lists }, activity, { exemptions, cursor }, { defaults }, keys] = await Promise.all([
+    call('GET /api/v1/dnc/coverage', { signal }),
+    call('GET /api/v1/dnc/activity', { signal }),
+    call('GET /api/v1/dnc/exemptions', { query: { limit: 1 }, signal }),
+    call('GET /api/v1/dnc/policies', { signal }),
+    may('keys:admin') ? call('GET /api/v1/dnc/keys', { signal }).then((it) => it.keys) : [],
+  ]);
+  return {
+    federal: lists.some((it) => it.type === 'federal' && it.state !== 'missing'),
+    optOuts: activity.active_opt_outs > 0,
+    customers: exemptions.length > 0 || Boolean(cursor),
+    hours: defaults.some((it) => !it.campaign && it.technology),
+    dialer: keys.some((it) => it.role === 'telephony' && it.state === 'live' && it.name.startsWith('dialer')),
+    // The cluster does not count scrubs. More checks in an hour than a person types are the nearest sign of one.
+    scrub: session.hasScrubbed || activity.hours.some((it) => it.clear + it.listed + it.unknown >= 100),
+  };
+}

@@ -1,0 +1,92 @@
+// The dialogs that add a webhook.
+
+import { call } from '../../api.js';
+import { session } from '../../session.js';
+import { field, html, select, snippet } from '../../ui.js';
+
+const nameOf = (/** @type {string} */ text) => text.toLowerCase().replace(/\s+/g, '-');
+const create = (/** @type {object} */ json) => call('POST /api/v1/dnc/webhooks', { json, seconds: 40 });
+
+/** @param {Changes} change */
+export const addOutbound = (change) =>
+  change.ask(
+    {
+      title: 'Send events to another system',
+      text: 'Each event is a signed JSON POST, retried until the other system accepts it.',
+      action: 'Add webhook',
+      fields: [
+        field('Name', 'name', { required: true, hint: 'crm' }),
+        select('Events', 'types', [
+          ['dnc.number.suppressed dnc.number.released', 'Opt-outs'],
+          ['', 'Everything except checks'],
+        ]),
+        field('URL', 'url', { type: 'url', required: true, hint: 'https://crm.example/dnc' }),
+      ],
+    },
+    async ({ name, url, types }) => {
+      const { secret = '' } = await create({
+        name: nameOf(name),
+        url,
+        filter: types ? { event_types: types.split(' ') } : undefined,
+      });
+      return [html`<b>Copy the secret now. It will not be shown again.</b>`, snippet('Signing secret', secret)];
+    },
+  );
+
+/** @param {Changes} change */
+export const addVicidial = (change) =>
+  change.ask(
+    {
+      title: 'Send opt-outs to VICIdial',
+      text: "They go to VICIdial's own DNC list. The user needs level 8, API access and “Modify Lists”.",
+      action: 'Add webhook',
+      fields: [
+        field('Name', 'name', { required: true, value: 'vicidial' }),
+        field('Non-Agent API URL', 'url', {
+          type: 'url',
+          required: true,
+          hint: 'https://vici.example/vicidial/non_agent_api.php',
+        }),
+        field('API user', 'user', { required: true }),
+        field('Password', 'password', { type: 'password', required: true }),
+      ],
+    },
+    async ({ name, url, user, password }) => {
+      await create({ name: nameOf(name), url, secret: `${user}:${password}`, vicidial: {} });
+      return 'Added the webhook. Select Test, and then “Send all opt-outs” under Log.';
+    },
+  );
+
+/** @param {Changes} change */
+export const addInbound = (change) =>
+  change.ask(
+    {
+      title: 'Connect an SMS provider',
+      text: "The secret is Twilio's auth token, Telnyx's public key, or user:password of Bandwidth's callback.",
+      action: 'Connect',
+      fields: [
+        select('Provider', 'provider', [
+          ['twilio', 'Twilio'],
+          ['telnyx', 'Telnyx'],
+          ['bandwidth', 'Bandwidth'],
+        ]),
+        field('Name', 'name', { required: true, value: 'sms' }),
+        field('Secret', 'secret', { type: 'password', required: true }),
+        field("This server's address on the internet", 'origin', {
+          type: 'url',
+          required: true,
+          value: location.origin,
+        }),
+      ],
+    },
+    async ({ provider, name, secret, origin }) => {
+      const url = `${origin.replace(/\/$/, '')}/api/v1/dnc/inbound/${session.tenant || 'default'}/${nameOf(name)}`;
+      const isTwilio = provider === 'twilio';
+      await create({ name: nameOf(name), provider, secret, url: isTwilio ? url : undefined });
+      // Twilio retries only with these parameters.
+      return [
+        html`<b>Set this as the provider's URL for incoming messages.</b>`,
+        snippet('Webhook URL', isTwilio ? `${url}#rc=5&rp=all` : url),
+      ];
+    },
+  );

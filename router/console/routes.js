@@ -1,0 +1,88 @@
+// The pages, what each needs, and where it is in the navigation. A page's code is loaded when it is opened.
+
+import { may } from './session.js';
+
+/** @type {(path: string, needs: Need[], load: View['load'], tab?: string) => View} */
+const view = (path, needs, load, tab = '') => ({ path: `#/${path}`, needs, load, tab });
+
+/** @type {(title: string, icon: Icon, about: string, ...views: View[]) => Entry} */
+const entry = (title, icon, about, ...views) => ({ title, icon, about, views });
+
+/** @type {Record<string, Entry[]>} */
+// prettier-ignore
+const GROUPS = {
+  '': [
+    entry('Overview', 'home', '',
+      view('', ['dnc:read'], () => import('./pages/overview/index.js'))),
+    entry('Get started', 'flag', 'From an empty system to your first scrubbed lead file.',
+      view('start', ['dnc:write'], () => import('./pages/start/index.js'))),
+    entry('Look up a number', 'search', 'Check a number before you call, or record a request not to be called.',
+      view('lookup', ['dnc:check'], () => import('./pages/check/lookup.js'))),
+    entry('Scrub leads', 'filter', 'Remove the numbers that you may not call from your leads.',
+      view('scrub', ['dnc:check', 'dnc:read'], () => import('./pages/scrub/index.js'), 'Lead file'),
+      view('scrub/paste', ['dnc:check', 'dnc:read'], () => import('./pages/check/many.js'), 'Pasted numbers')),
+  ],
+  'Who we may call': [
+    entry('DNC lists', 'layers', 'The National DNC Registry, state lists and other lists that numbers are checked against.',
+      view('lists', ['dnc:read'], () => import('./pages/lists/index.js'))),
+    entry('Internal DNC list', 'ban', 'People who asked you not to call. An opt-out applies immediately, and no exemption overrides it.',
+      view('opt-outs', ['compliance:read'], () => import('./pages/opt-outs/index.js'), 'Opt-outs'),
+      view('opt-outs/import', ['dnc:write'], () => import('./pages/opt-outs/import.js'), 'Import a file')),
+    entry('Exemptions and consent', 'person', 'Customers whom you may call although they are on the national or a state list.',
+      view('exemptions', ['compliance:read'], () => import('./pages/exemptions/index.js'), 'Exemptions'),
+      view('exemptions/import', ['dnc:write'], () => import('./pages/exemptions/import.js'), 'Import a file')),
+    entry('Rules', 'sliders', 'Block whole groups of numbers, such as an area code.',
+      view('rules', ['dnc:read'], () => import('./pages/rules.js'))),
+    entry('Calling hours', 'clock', "When you may call, on the called person's clock, and what consent a call needs.",
+      view('hours', ['dnc:read'], () => import('./pages/hours/index.js'), 'Settings and closures'),
+      view('hours/rules', ['dnc:read'], () => import('./pages/hours/rules.js'), 'Hours by state')),
+  ],
+  Compliance: [
+    entry('Text replies', 'message', 'Replies that may be opt-outs. Each number stays blocked until you decide.',
+      view('replies', ['compliance:read'], () => import('./pages/replies.js'))),
+    entry('Call logs', 'phone', "Upload your dialer's call log to find calls that should not have been made.",
+      view('calls', ['dnc:check', 'compliance:read'], () => import('./pages/calls.js'))),
+    entry('Evidence', 'shield', 'Everything on record about one number, for a complaint or a demand letter.',
+      view('evidence', ['compliance:read'], () => import('./pages/evidence.js'))),
+    entry('Report', 'document', 'Your checks, violations and safe harbor status for a period.',
+      view('report', ['compliance:read'], () => import('./pages/report.js'))),
+  ],
+  Admin: [
+    entry('Integrations', 'plug', 'Connect your dialer or phone switch, so that every call is checked first.',
+      view('integrations', ['dnc:write'], () => import('./pages/integrations/index.js'))),
+    entry('Webhooks', 'send', 'Send opt-outs to your other systems, and receive STOP text messages.',
+      view('webhooks', ['compliance:read'], () => import('./pages/webhooks/index.js'))),
+    entry('API keys', 'key', 'Keys for dialers, other systems and people without single sign-on.',
+      view('keys', ['keys:admin'], () => import('./pages/keys.js'))),
+    entry('Tenants', 'building', 'The companies that share this system. Each has its own opt-outs, exemptions and rules.',
+      view('tenants', ['cluster:admin', 'cluster-wide'], () => import('./pages/tenants.js'))),
+    entry('Backups', 'archive', 'Copies of your opt-outs, exemptions, lists and settings.',
+      view('backups', ['cluster:admin', 'cluster-wide'], () => import('./pages/backups.js'))),
+    entry('Operations', 'pulse', 'The health of the servers, and live traffic.',
+      view('operations', ['dnc:read', 'cluster-wide'], () => import('./pages/cluster.js'), 'Cluster'),
+      view('operations/live', ['dnc:read', 'cluster-wide'], () => import('./pages/live/index.js'), 'Live')),
+  ],
+};
+
+/** The addresses of earlier releases, for bookmarks. @type {Record<string, string>} */
+const MOVED = { '#/cluster': '#/operations', '#/live': '#/operations/live', '#/proof': '#/evidence' };
+
+/** The groups with only the entries and views that the user may open. @returns {[name: string, entries: Entry[]][]} */
+export function allowedGroups() {
+  const allowed = (/** @type {Entry} */ it) => ({ ...it, views: it.views.filter(({ needs }) => may(...needs)) });
+  return Object.entries(GROUPS)
+    .map(([name, all]) => /** @type {[string, Entry[]]} */ ([name, all.map(allowed).filter((it) => it.views.length)]))
+    .filter(([, entries]) => entries.length);
+}
+
+const allowedViews = () =>
+  allowedGroups().flatMap(([, entries]) => entries.flatMap((entry) => entry.views.map((view) => ({ entry, view }))));
+
+/** @param {string} path */
+export const mayOpen = (path) => allowedViews().some(({ view }) => view.path === path);
+
+/** The page at this address, or else the user's first page. @param {string} hash */
+export function resolve(hash) {
+  const all = allowedViews();
+  return all.find(({ view }) => view.path === (MOVED[hash] ?? hash)) ?? all[0];
+}

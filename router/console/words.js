@@ -1,0 +1,107 @@
+// The API's names and messages, in a call center's words.
+
+import { stateName } from './places.js';
+
+/** @type {Record<string, { name: string, about: string }>} */
+export const ROLES = {
+  telephony: { name: 'Agent', about: 'checks numbers and adds opt-outs; also for dialers' },
+  compliance: { name: 'Compliance', about: 'manages lists, opt-outs and reports' },
+  reader: { name: 'Reader', about: 'sees lists and figures' },
+  security: { name: 'Security', about: 'sees records and revokes keys' },
+  operator: { name: 'Operator', about: 'runs the servers and backups' },
+  admin: { name: 'Admin', about: 'everything' },
+};
+
+/** Why a number is blocked. @type {Record<string, string>} */
+export const REASONS = {
+  consumer_opt_out: 'Asked not to be called',
+  internal_suppression: 'On your internal DNC list',
+  litigation_list: 'Known litigator',
+  matched_suppression_rule: 'Blocked by one of your rules',
+  state_dnc_registry: 'On a state DNC list',
+  federal_dnc_registry: 'On the National DNC list',
+  wireless_list: 'Wireless number',
+  partner_list: "On a partner's DNC list",
+  not_covered: "Can't verify: a required DNC list is missing",
+  stale: "Can't verify: a DNC list has expired",
+  unavailable: "Can't verify: part of the service was unavailable",
+  restored: "Can't verify: the service was restored from a backup",
+  outside_hours: 'Outside calling hours',
+  no_consent: 'No consent on record for this kind of call',
+  invalid: 'Invalid phone number or unreadable row',
+  no_number: 'No phone number',
+};
+
+/** @param {string} reason */
+export const reasonText = (reason) => REASONS[reason.replace(/^unknown_/, '')] ?? reason.replaceAll('_', ' ');
+
+/** The basis of an exemption. @type {Record<string, string>} */
+export const BASES = {
+  purchase: 'Customer (EBR, purchase)',
+  inquiry: 'Inquiry (EBR)',
+  consent: 'Written consent',
+  express_consent: 'Express consent, not written',
+};
+
+/** @type {Record<string, string>} */
+export const TECHNOLOGIES = {
+  manual: 'Live agent, dialed by hand',
+  autodialer: 'Autodialer',
+  prerecorded: 'Prerecorded message',
+  ai_voice: 'AI voice',
+};
+
+/** @type {Record<string, string>} */
+export const VIOLATIONS = {
+  unchecked: 'Not scrubbed before the call',
+  listed: 'On a DNC list',
+  unknown: 'Could not be verified',
+  opted_out: 'Called after an opt-out',
+  after_request: 'Called after a request that was not entered yet',
+  stale: 'A list or exemption had expired',
+  outside_hours: 'Outside calling hours',
+  no_consent: 'No consent',
+};
+
+/** @type {Record<string, string>} */
+export const LIST_TYPES = {
+  federal: 'National list',
+  state: 'State DNC list',
+  litigation: 'Litigator list',
+  partner: "Partner's DNC list",
+  wireless: 'Wireless numbers to block',
+  wireless_blocks: 'Line types: wireless blocks',
+  ported_to_wireless: 'Line types: ported to wireless',
+  ported_to_landline: 'Line types: ported to landline',
+};
+
+/** @param {{ registry?: string, type?: string, jurisdiction?: string }} list */
+export function listName({ registry = '', type, jurisdiction }) {
+  if (registry === 'federal') return 'National DNC list';
+  return type === 'state' && jurisdiction ? `${stateName(jurisdiction)} DNC list` : `${registry} list`;
+}
+
+/** The labels of the fields that the API's messages call by a parameter or a flag. @type {[RegExp, string][]} */
+const LABELS = [
+  [/`?(--)?csv[-_]column`?/g, '“Phone columns”'],
+  [/`?(--)?list[-_]date`?/g, '“List date”'],
+  [/`?--covers`?|`covers`/g, '“Area codes covered”'],
+  [/`?--everywhere`?|`everywhere`/g, '“Covers all area codes”'],
+  [/`?(--)?default[-_]country`?/g, '“Default country code”'],
+  [/(the parameter |--)ignore[-_]column|`ignore_column`/g, '“Columns to ignore”'],
+  [/(the parameter |--)column\b/g, '“Column meanings”'],
+  [/--(basis|ground)\b/g, '“Dates in the file are”'],
+  [/--time-zone |time_zone=/g, ''],
+  [/(use )?dnc import --add/g, 'select “Add to the current list”'],
+  [/load it with dnc import --force/g, 'activate it under “Versions”'],
+  [/registry federal\b(?! FILE)/g, 'the National DNC list'],
+  [/[:;] (or, [^:;]*: )?dnc [a-z]+ [^;]*/g, ''],
+];
+
+/** A message of the API as a sentence, without flags and shell commands. @param {string} message */
+export function sentence(message) {
+  const text = LABELS.reduce((text, [pattern, label]) => text.replace(pattern, label), message.trim());
+  // A leading file name keeps its case.
+  const capitalized = /^\S*\.\w/.test(text) ? text : text.charAt(0).toUpperCase() + text.slice(1);
+  return text && !/[.?!]$/.test(text) ? `${capitalized}.` : capitalized;
+}

@@ -1,0 +1,167 @@
+// DNC lists, and what the Overview says about them.
+
+import assert from 'node:assert/strict';
+
+import { answer, choose, downloaded, drop, fill, go, press, rowOf, sees } from './support/browser.js';
+import { day } from './support/cluster.js';
+import { suite } from './support/suite.js';
+
+const { test } = suite(async (cluster) => {
+  await cluster.load('federal', ['2015550100', '2015550101'], { daysAgo: 10 });
+  await cluster.callAnyTime();
+  return cluster.addRouter();
+});
+
+async function openList(tab, cluster, name) {
+  await cluster.api('POST', '/dnc/registries', { name, type: 'partner' });
+  await cluster.load(name, ['2015550110', '2015550111'], { daysAgo: 5 });
+  await go(tab, 'DNC lists');
+  await press(tab, `${name} list`);
+  await sees(tab, `Upload the ${name} list`);
+}
+
+test(
+  'a list shows the days that it has left, and its coverage by state with area codes on demand',
+  '#/lists',
+  async (tab) => {
+    await rowOf(tab, 'Lists', 'National DNC list', /2[01] days left/).waitFor();
+    const state = tab.locator('.states li', { hasText: 'New Jersey' });
+    await sees(state, /^1 of \d+$/);
+    assert.doesNotMatch(await tab.innerText('main'), /973/);
+    await state.locator('summary').click();
+    await sees(state, 'Current: 201');
+    await sees(state, /Not loaded: .*973/);
+  },
+);
+
+test('the overview says yes, and then that a closure stops all calls', '', async (tab, cluster) => {
+  await sees(tab, 'You can call right now');
+  const { closures } = await cluster.api('PATCH', '/dnc/policies', {
+    add_closures: [{ place: 'US-NJ', reason: 'Blizzard' }],
+  });
+  await tab.reload();
+  await sees(tab, 'Not right now: calling hours are closed');
+  await sees(tab, 'Blizzard');
+  await cluster.api('PATCH', '/dnc/policies', { remove: [closures[0].id] });
+});
+
+test(
+  'an expired list is on the overview, with a link to its upload and without a command',
+  '#/rules',
+  async (tab, cluster) => {
+    await cluster.api('POST', '/dnc/registries', { name: 'old', type: 'litigation', max_age_days: 31 });
+    await cluster.load('old', ['2025550100'], { covers: '202', daysAgo: 40 });
+    await cluster.load('old', ['2015550100']);
+    await go(tab, 'Overview');
+    await sees(tab, 'You can call, but not everywhere');
+    await sees(tab, 'Numbers in 202 are blocked until you upload a newer file');
+    assert.doesNotMatch(await tab.innerText('main'), /dnc import/);
+    await tab.getByRole('link', { name: 'Upload the list' }).click();
+    await sees(tab, 'Upload the old list');
+    await sees(tab, '1 expired');
+    await press(tab, 'Remove this list');
+    await answer(tab, 'Remove');
+    await rowOf(tab, 'Lists', 'old list').waitFor({ state: 'detached' });
+  },
+);
+
+test("today is the viewer's day, not the UTC day", '#/rules', async (tab) => {
+  const totals = await tab.evaluate(async () => {
+    const { buckets } = await import('/console/pages/overview/activity.js');
+    const hour = (starts_at, clear) => ({ starts_at, clear, listed: 0, unknown: 0, opt_outs: 0 });
+    // In Chicago: 11 PM on March 1, then midnight and 7 PM on March 2.
+    const hours = [
+      hour('2026-03-02T05:00:00Z', 1),
+      hour('2026-03-02T06:00:00Z', 20),
+      hour('2026-03-03T01:00:00Z', 300),
+    ];
+    const filled = (isToday) => buckets(hours, isToday, new Date('2026-03-03T02:00:00Z')).filter((it) => it.checks);
+    return [true, false].map((isToday) => filled(isToday).map((it) => `${it.label}: ${it.checks}`));
+  });
+  assert.deepEqual(totals, [
+    ['12 AM: 20', '7 PM: 300'],
+    ['Mar 1: 1', 'Mar 2: 320'],
+  ]);
+});
+
+test('a state list is added, and loaded from a named column', '#/lists', async (tab, cluster) => {
+  await press(tab, 'Add a state list');
+  await choose(tab, 'State', 'US-WY');
+  await answer(tab, 'Add list');
+  await sees(tab, 'Upload the Wyoming DNC list');
+  await fill(tab, { 'List date': day(), 'Area codes covered': '307', 'Phone columns': 'Listed' });
+  await drop(tab, 'wyoming.csv', 'Contact,Listed\n3075550199,3075550100\n');
+  await press(tab, 'Load this list');
+  await sees(tab, 'The Wyoming DNC list is active: 1 added');
+  assert.equal(await cluster.verdict('3075550100'), 'LISTED');
+});
+
+test('a first federal load that is too small is not loaded without a confirmation', '#/lists', async (tab, cluster) => {
+  await drop(tab, `${day()}_212_A.txt`, '212,5550100\n');
+  await press(tab, 'Load this list');
+  await answer(tab, 'Load anyway');
+  await answer(tab, 'Cancel');
+  assert.equal(await cluster.verdict('2125550150'), 'UNKNOWN');
+});
+
+test(
+  'a dropped file is previewed, gives its invalid rows, loads and is rolled back',
+  '#/rules',
+  async (tab, cluster) => {
+    await openList(tab, cluster, 'dropped');
+    await fill(tab, { 'List date': day(), 'Area codes covered': '201' });
+    await drop(tab, 'new.txt', '2015550110\n2015550111\nnonsense\n2015550112\n');
+    await sees(tab, '3 numbers read, 1 invalid row');
+    assert.match(await downloaded(tab, 'Download invalid rows'), /nonsense,not a number/);
+    assert.equal(await cluster.verdict('2015550112'), 'CLEAR');
+
+    await press(tab, 'Load this list');
+    await answer(tab, 'Load anyway');
+    await sees(tab, 'The dropped list is active: 1 added');
+    await rowOf(tab, 'Versions', 'Active', '1 added, 0 removed, 1 invalid').waitFor();
+    assert.equal(await cluster.verdict('2015550112'), 'LISTED');
+
+    await press(tab, 'Roll back');
+    await answer(tab, 'Cancel');
+    assert.equal(await cluster.verdict('2015550112'), 'LISTED');
+    await press(tab, 'Roll back');
+    await answer(tab, 'Roll back');
+    await sees(tab, /of the dropped list is now active. Numbers no longer listed by dropped: 1/);
+    assert.equal(await cluster.verdict('2015550112'), 'CLEAR');
+  },
+);
+
+test('a preview counts only for its own settings and its own list', '#/rules', async (tab, cluster) => {
+  await openList(tab, cluster, 'tried');
+  await fill(tab, { 'List date': day(), 'Area codes covered': '201' });
+  for (const change of [() => fill(tab, { 'List date': day(1) }), () => press(tab, 'National DNC list')]) {
+    await drop(tab, 'same.txt', '2015550110\n2015550111\n');
+    await sees(tab, 'Load this list');
+    await change();
+    assert.equal(await tab.getByRole('button', { name: 'Load this list' }).count(), 0);
+  }
+  assert.equal(await tab.getByLabel('List date').inputValue(), '');
+});
+
+test(
+  'a load forces nothing and leaves its date to no other file; a held version is activated after its objections',
+  '#/rules',
+  async (tab, cluster) => {
+    await openList(tab, cluster, 'guarded');
+    await fill(tab, { 'List date': day(20), 'Area codes covered': '201' });
+    await drop(tab, 'wrong.txt', '2015550118\n2015550119\n');
+    await sees(tab, 'but the active version has data through');
+    await press(tab, 'Load this list');
+    await sees(tab, 'The upload is on hold and not in use');
+    await rowOf(tab, 'Versions', 'On hold', '2 added, 2 removed').waitFor();
+    assert.equal(await cluster.verdict('2015550118'), 'CLEAR');
+    assert.equal(await tab.getByLabel('List date').inputValue(), '');
+
+    await press(tab, /^Activate version/);
+    await sees(tab.getByRole('dialog'), 'but the active version has data through');
+    await answer(tab, 'Activate anyway');
+    await sees(tab, 'of the guarded list is now active');
+    assert.equal(await cluster.verdict('2015550118'), 'LISTED');
+  },
+  { failing: /409/ },
+);
