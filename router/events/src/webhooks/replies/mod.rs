@@ -57,7 +57,10 @@ struct Patterns {
     everyday: Regex,
     filler: Regex,
     limit: Regex,
+    pause: Regex,
+    lasting: Regex,
     invitation: Regex,
+    callback: Regex,
     hedge: Regex,
     hint: Regex,
     refusal: Regex,
@@ -93,7 +96,10 @@ static PATTERNS: LazyLock<Patterns> = LazyLock::new(|| {
         everyday: section("everyday"),
         filler: section("filler"),
         limit: section("limit"),
+        pause: section("pause"),
+        lasting: section("lasting"),
         invitation: section("invitation"),
+        callback: section("callback"),
         hedge: section("hedge"),
         hint: section("hint"),
         refusal: section("refusal"),
@@ -150,6 +156,9 @@ pub fn classify(text: &str) -> Meaning {
     let (is_request, is_refusal) = (has(&patterns.request, &rest), has(&patterns.refusal, &rest));
     let (is_hedged, is_limited) = (has(&patterns.hedge, &written), has(&patterns.limit, &written));
     let is_invited = patterns.invitation.is_match(&patterns.request.replace_all(written.as_bytes(), BREAK.as_bytes()));
+    let wants_calls = has(&patterns.pause, &written)
+        || patterns.callback.is_match(&patterns.request.replace_all(written.as_bytes(), BREAK.as_bytes()));
+    let is_lasting = has(&patterns.lasting, &written);
     let is_mentioned = has(&patterns.mention, &rest);
     // A harmless phrase, such as "don't stop", misleads the model, so it is left out unless the model is certain.
     let score = Some(MODEL.score(&written)).filter(|score| *score >= CERTAIN).unwrap_or_else(|| MODEL.score(&rest));
@@ -165,7 +174,8 @@ pub fn classify(text: &str) -> Meaning {
         () if has(&patterns.threat, &written) => Meaning::OptOut,
         () if keyword == Some(true) && !is_hedged && !is_invited => Meaning::OptOut,
         () if keyword.is_some() => Meaning::Review,
-        () if is_request && is_limited && is_invited => Meaning::Other,
+        // "Don't call now, try me after 5" and "don't text, call me" still want calls. "Don't call, text me" does not.
+        () if is_request && is_limited && is_invited && wants_calls && !is_doubtful && !is_lasting => Meaning::Other,
         () if (is_request || is_certain) && (is_limited || is_invited || is_hedged) => Meaning::Review,
         () if is_request && !is_short && score < UNLIKELY => Meaning::Review,
         () if is_request || is_certain => Meaning::OptOut,
@@ -194,8 +204,27 @@ fn without_quotes(text: &str) -> String {
     if !PATTERNS.reaction.is_match(normalize(before).as_bytes()) {
         return text;
     }
-    // A long quote is cut without its closing mark.
-    format!("{before}\n{}", after.rsplit_once(QUOTES).map_or("", |(_, rest)| rest))
+    format!("{before}\n{}", after_quote(after))
+}
+
+/// What follows a quote, given the text after its opening mark. The quote may contain others, and so may what follows.
+fn after_quote(text: &str) -> &str {
+    let (mut depth, mut last) = (1, '"');
+    for (at, letter) in text.char_indices() {
+        let rest = &text[at + letter.len_utf8()..];
+        match letter {
+            '“' | '«' => depth += 1,
+            '"' if last.is_whitespace() && rest.starts_with(char::is_alphanumeric) => depth += 1,
+            '"' | '”' | '»' => depth -= 1,
+            _ => {}
+        }
+        if depth == 0 {
+            return rest;
+        }
+        last = letter;
+    }
+    // A long quote is cut without its closing mark. Where it ends is a guess, which must not hide the sender's own words.
+    ["…", "...", "\n"].into_iter().find_map(|mark| text.split_once(mark)).map_or(text, |(_, rest)| rest)
 }
 
 /// Lowercase ASCII words without accents, apostrophes or common typos, with [`BREAK`] between clauses.

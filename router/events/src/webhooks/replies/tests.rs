@@ -58,3 +58,23 @@ fn wordings_that_no_pattern_has_are_not_missed() {
         Que esta sea la última llamada|keep your promos to yourselves from now on";
     assert!(texts.split('|').all(|text| classify(text) >= Meaning::Review), "{:?}", misread(texts, Meaning::OptOut));
 }
+
+#[test]
+fn the_senders_own_words_after_a_reaction_are_read() {
+    let texts = "Liked “Sale today” stop|Liked “Sale today” but I said \"stop\"|Liked \"Sale today\" now \"STOP\"|\
+        Liked “Sale today on all of our… stop|Liked “Sale today\nSTOP|Loved “Our “best” sale” unsubscribe|Liked an image. Stop";
+    assert!(texts.split('|').all(|text| classify(text) >= Meaning::Review), "{:?}", misread(texts, Meaning::OptOut));
+    let quotes = "Emphasized \"We said \"no more\" fees. Text STOP to end\"|Liked “Sale today. Reply STOP to opt…";
+    assert_eq!(misread(quotes, Meaning::Other), []);
+}
+
+#[test]
+fn a_request_for_texts_instead_of_calls_is_never_dropped() {
+    let texts = "Don't call me when I never asked you to, text me only|Do not call, text me instead|\
+        Stop calling after I said no. Just text me|No me llamen, mejor escríbanme|Don't call me now or ever, just text me|\
+        Don't call me today or any other day. Text me|please use email going forward";
+    assert_eq!(misread(texts, Meaning::Review), []);
+    let calls =
+        "Don't call me now, I'm driving. Call me after 5|Don't text, call me instead|Don't call me today, text me";
+    assert_eq!(misread(calls, Meaning::Other), []);
+}
