@@ -134,7 +134,6 @@ def filter_case(ctx, case):
 REJECTIONS: tuple[bytes, ...] = (
     b"headers: must be valid HTTP header",
     b"until: cannot be combined with latest",
-    b"reviewed_by: must not be empty",
     b"since: must not be in the future",
     b"or none with all_parked",
     b"shares its area code or calling code",

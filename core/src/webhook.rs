@@ -67,6 +67,19 @@ pub struct OutboundOptions {
     pub replay: Option<(RequestId, String)>,
     /// The last resync.
     pub resync: Option<RequestId>,
+    /// Set if the target is VICIdial's Non-Agent API. The webhook's secret is then `user:password`.
+    pub vicidial: Option<Vicidial>,
+}
+
+/// A DNC list of VICIdial.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Vicidial {
+    /// The campaign that has the list, or `SYSTEM_INTERNAL`.
+    pub campaign_id: String,
+    /// The country calling code that the list's numbers omit.
+    pub country_code: Option<u16>,
+    /// Whether a number is deleted from the list when its last opt-out ends.
+    pub remove_released: bool,
 }
 
 /// The optional settings of an inbound webhook.

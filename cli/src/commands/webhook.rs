@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use anyhow::{Context, Result};
 use dnc_proto::v1::{
     CreateWebhookRequest, CreatedWebhook, DeliveryLog, ListDeliveriesRequest, ReplayEventsRequest,
-    ResyncWebhookRequest, SkipEventsRequest, TestWebhookRequest, UpdateWebhookRequest, Webhook,
+    ResyncWebhookRequest, SkipEventsRequest, TestWebhookRequest, UpdateWebhookRequest, VicidialSettings, Webhook,
 };
 
 use super::events::Filter;
@@ -34,6 +34,25 @@ enum Command {
         filter: Filter,
         #[command(flatten)]
         request: RequestOptions,
+    },
+    /// Add an outbound webhook that puts new opt-outs on a DNC list of VICIdial. Resync it to send the existing ones.
+    AddVicidial {
+        #[command(flatten)]
+        which: Which,
+        /// URL of the Non-Agent API, which ends with /vicidial/non_agent_api.php.
+        url: String,
+        /// File with user:password of a VICIdial API user; - for standard input.
+        #[arg(long, value_name = "FILE")]
+        secret_file: PathBuf,
+        /// Campaign that has the list. The default is the list of the whole system.
+        #[arg(long, value_name = "ID", default_value = "SYSTEM_INTERNAL")]
+        campaign_id: String,
+        /// Country calling code that the leads' phone numbers omit, or none. Other countries' numbers are sent in full.
+        #[arg(long, value_name = "CODE", default_value = "1")]
+        country_code: String,
+        /// Delete a number from the list when its last opt-out ends.
+        #[arg(long)]
+        remove_released: bool,
     },
     /// Add an inbound webhook, which turns text replies from a provider into opt-outs or reviews.
     AddInbound {
@@ -165,6 +184,12 @@ pub async fn run(asked: WebhookArgs) -> Result<ExitCode> {
                 })
                 .await
         }
+        Command::AddVicidial { which, url, secret_file, campaign_id, country_code, remove_released } => {
+            let vicidial = Some(VicidialSettings { campaign_id, country_code, remove_released });
+            which
+                .create(CreateWebhookRequest { url, secret: secret(&secret_file)?, vicidial, ..Default::default() })
+                .await
+        }
         Command::AddInbound { which, provider, secret_file, url, scope, forward_url } => {
             let forward_url = forward_url.unwrap_or_default();
             let (secret, url) = (secret(&secret_file)?, url.unwrap_or_default());
@@ -285,6 +310,13 @@ fn details(one: &Webhook) -> impl Iterator<Item = String> {
     ];
     let lines = lines.into_iter().filter(|(field, _)| !field.is_empty()).map(|(_, line)| line);
     lines
+        .chain(one.vicidial.as_ref().map(|list| {
+            let removal = if list.remove_released { "deleted" } else { "kept" };
+            format!(
+                "VICIdial list {}, country code {}; released numbers are {removal}",
+                list.campaign_id, list.country_code
+            )
+        }))
         .chain(one.resyncing.then(|| "a resync is in progress".into()))
         .map(|line| format!("{}: {}", one.name, plain(&line)))
 }

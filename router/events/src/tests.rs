@@ -20,7 +20,12 @@ pub fn events(fake: &Fake, options: &EventOptions) -> Events {
 
 /// Opt-outs of some lines of an area, in one entry of one shard.
 pub fn publish(fake: &Fake, tenant: TenantId, area: u32, lines: std::ops::Range<u32>) {
-    let (scope, origin, state) = (Scope::Tenant, Origin::Consumer, OptOutState::Added);
+    publish_as(fake, tenant, area, lines, OptOutState::Added);
+}
+
+/// The same for any change of them.
+pub fn publish_as(fake: &Fake, tenant: TenantId, area: u32, lines: std::ops::Range<u32>, state: OptOutState) {
+    let (scope, origin) = (Scope::Tenant, Origin::Consumer);
     let change =
         OptOutChange { tenant, registry: RegistryId(2), scope, origin, expires_ms: None, state, others_remain: None };
     let mut entry = FeedEntry { at_ms: 1_000, items: Vec::new() };

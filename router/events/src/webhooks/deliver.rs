@@ -1,5 +1,6 @@
 //! Sends the events of one webhook, and saves how far it has come. None is given up unless a user skips it: a target that accepts nothing
-//! for a day pauses the webhook, which continues from there when it is resumed.
+//! for a day pauses the webhook, which continues from there when it is resumed. If more events are rejected than can be parked, the webhook
+//! has missed events, and is resynced when the target accepts the parked ones.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -24,7 +25,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::lease::{Deliveries, Failing, Progress, Resync};
 use super::queue::{Failure, Outgoing, Queue};
-use super::send::Attempt;
+use super::send::{Attempt, Outcome};
 use super::{Webhooks, shown};
 use crate::event::{Event, Kind};
 use crate::subscription::Terms;
@@ -39,6 +40,8 @@ const SAVE_LOG: Duration = Duration::from_secs(2);
 const LOGGED: usize = 100;
 /// The opt-outs that a resync reads at a time.
 const RESYNC_PAGE: u32 = 500;
+/// The time after which a page that could not be read is tried again.
+const RESYNC_RETRY: Duration = Duration::from_secs(5);
 
 /// One edition of a webhook, on the router that delivers.
 pub struct Delivery {
@@ -63,6 +66,8 @@ enum End {
     Pause(String),
     /// It is started again from what was saved.
     Restart,
+    /// The target accepts events again, and lacks some that could not be parked.
+    Resync,
 }
 
 /// A delivery's state.
@@ -70,9 +75,11 @@ struct Run {
     delivery: Arc<Delivery>,
     subscription: Subscription,
     queue: Queue<Mark>,
-    sending: JoinSet<(Outgoing, Attempt, Result<(), Failure>)>,
+    sending: JoinSet<(Outgoing, Option<Attempt>, Outcome)>,
     /// The rest of the resync's page, and the cursor of the next page.
     page: Option<(VecDeque<Event>, String)>,
+    /// No page is read before this time.
+    page_due: Instant,
     /// The versions of the cells; `None` below feature level 5, which has neither.
     versions: Option<(u64, u64)>,
     log: VecDeque<Attempt>,
@@ -88,13 +95,23 @@ impl Delivery {
             Ok(mut run) => run.deliver().await,
             Err(end) => end,
         };
-        let End::Pause(why) = end else { return };
-        tracing::warn!(webhook = this.name, tenant = this.tenant.0, "pausing webhook: {why}");
-        let direction = Direction::Outbound(Outbound { paused: Some(why), ..this.to.clone() });
+        let mut to = this.to.clone();
+        match end {
+            End::Restart => return,
+            End::Resync => {
+                tracing::info!(webhook = this.name, tenant = this.tenant.0, "resyncing webhook after missed events");
+                to.options.resync = Some(RequestId(rand::random()));
+            }
+            End::Pause(why) => {
+                tracing::warn!(webhook = this.name, tenant = this.tenant.0, "pausing webhook: {why}");
+                to.paused = Some(why);
+            }
+        }
+        let direction = Direction::Outbound(to);
         let webhook = Box::new(Webhook { edition: this.webhook.edition + 1, direction, ..this.webhook.clone() });
         let change = Change::SetWebhook { tenant: this.tenant, name: this.name.clone(), webhook };
         if let Err(why) = decide::propose(&this.webhooks.cluster, &change, decide::deadline()).await {
-            tracing::warn!(%why, "failed to pause webhook");
+            tracing::warn!(%why, "failed to pause or resync webhook");
         }
     }
 
@@ -103,6 +120,7 @@ impl Delivery {
         let (catalog, options) = (&self.webhooks.cluster.known().catalog, &self.to.options);
         self.progress(|progress| {
             progress.failing.take_if(|failing| failing.edition != self.webhook.edition);
+            progress.resync_failing.take_if(|failing| failing.edition != self.webhook.edition);
             if progress.cursor.is_empty() {
                 progress.cursor.clone_from(&self.to.from);
             }
@@ -118,6 +136,7 @@ impl Delivery {
             }
             if let Some(id) = options.resync.filter(|id| progress.resync.as_ref().is_none_or(|known| known.id != *id)) {
                 progress.resync = Some(Resync { id, began_ms: now_ms(), next_page: Some(String::new()) });
+                progress.overflow_ms = 0;
             }
             Ok(Mark { cursor: progress.cursor.clone(), resync: progress.resync.clone() })
         })
@@ -127,13 +146,17 @@ impl Delivery {
         work(self.cell.lock().progress.entry(self.webhook.id).or_default())
     }
 
-    /// Notes why nothing is delivered, and returns since when.
-    fn note_failing(&self, why: &str) -> u64 {
-        self.progress(|progress| {
-            let since_ms = progress.failing.as_ref().map_or_else(now_ms, |failing| failing.since_ms);
-            progress.failing = Some(Failing { edition: self.webhook.edition, since_ms, why: why.into() });
-            since_ms
-        })
+    /// Notes a failure, and returns since when there have been such failures.
+    fn note_failing(&self, known: &mut Option<Failing>, why: &str) -> u64 {
+        let since_ms = known.as_ref().map_or_else(now_ms, |failing| failing.since_ms);
+        *known = Some(Failing { edition: self.webhook.edition, since_ms, why: why.into() });
+        since_ms
+    }
+
+    /// Whether an event is sent at all. VICIdial has no use for one without a number, such as a gap.
+    fn wants(&self, event: &Outgoing) -> bool {
+        let options = &self.to.options;
+        !options.skipped.contains(&event.id) && (options.vicidial.is_none() || event.number.is_some())
     }
 
     async fn read<T: DeserializeOwned + Default>(&self, name: fn(RequestId) -> CellName) -> Result<(u64, T), End> {
@@ -179,7 +202,8 @@ impl Run {
             versions = Some((of_parked, of_log));
         }
         let queue = Queue::new(mark, parked, versions.is_some(), Instant::now());
-        Ok(Self { delivery, subscription, queue, sending: JoinSet::new(), page: None, versions, log, log_due: None })
+        let (sending, page_due) = (JoinSet::new(), Instant::now());
+        Ok(Self { delivery, subscription, queue, sending, page: None, page_due, versions, log, log_due: None })
     }
 
     async fn deliver(&mut self) -> End {
@@ -205,7 +229,8 @@ impl Run {
         for event in self.queue.start(now) {
             let delivery = Arc::clone(&self.delivery);
             self.sending.spawn(async move {
-                let (attempt, result) = delivery.webhooks.send(&delivery.webhook, &delivery.to, &event).await;
+                let Delivery { webhooks, tenant, webhook, to, .. } = &*delivery;
+                let (attempt, result) = webhooks.send_if_current(*tenant, webhook, to, &event).await;
                 (event, attempt, result)
             });
         }
@@ -213,12 +238,12 @@ impl Run {
             (self.queue.has_room(), self.queue.next_due(now).map_or(*save_at, |due| due.min(*save_at)));
         // A resync shows the present, so it must not come before older events.
         let is_resyncing = self.queue.last().resync.as_ref().is_some_and(|resync| resync.next_page.is_some());
-        let may_resync = has_room && is_resyncing && self.subscription.backlog() == 0;
+        let may_resync = has_room && is_resyncing && self.page_due <= now && self.subscription.backlog() == 0;
         tokio::select! {
             biased;
             Some(sent) = self.sending.join_next() => self.finish(sent.map_err(|_| End::Restart)?)?,
             message = self.subscription.next(), if has_room => self.take(message),
-            () = std::future::ready(()), if may_resync => self.resync().boxed().await?,
+            () = std::future::ready(()), if may_resync => self.resync().boxed().await,
             () = sleep_until(wake_at) => {}
         }
         Ok(())
@@ -234,26 +259,29 @@ impl Run {
         }
         let mark = Mark { cursor: message.cursor.clone(), ..self.queue.last().clone() };
         let event = (!matches!(about.kind, Kind::Stream(_))).then(|| Outgoing::from(message));
-        self.queue.push(
-            event.filter(|event| !self.delivery.to.options.skipped.contains(&event.id)),
-            mark,
-            Instant::now(),
-            now_ms(),
-        );
+        self.queue.push(event.filter(|event| self.delivery.wants(event)), mark, Instant::now(), now_ms());
     }
 
     /// Takes the resync's next opt-out, or reads its next page.
-    async fn resync(&mut self) -> Result<(), End> {
+    async fn resync(&mut self) {
         let mut mark = self.queue.last().clone();
-        let Some(resync) = &mut mark.resync else { return Ok(()) };
+        let Some(resync) = &mut mark.resync else { return };
         let Some((page, next)) = &mut self.page else {
             let (tenant, cursor) = (self.delivery.tenant, resync.next_page.clone().unwrap_or_default());
             let question = Question { limit: RESYNC_PAGE, cursor, ..Question::default() };
-            let found =
-                self.delivery.webhooks.suppressions.search(tenant, &question).await.map_err(|_| End::Restart)?;
-            let events = found.suppressions.iter().filter_map(|entry| words::of_resync(entry, tenant, resync.id));
-            self.page = Some((events.collect(), found.cursor));
-            return Ok(());
+            match self.delivery.webhooks.suppressions.search(tenant, &question).await {
+                Ok(found) => {
+                    let events = found.suppressions.iter().filter_map(|it| words::of_resync(it, tenant, resync.id));
+                    self.page = Some((events.collect(), found.cursor));
+                    self.delivery.progress(|progress| progress.resync_failing = None);
+                }
+                Err(why) => {
+                    let why = format!("the resync cannot read the opt-outs: {why}");
+                    self.delivery.progress(|progress| self.delivery.note_failing(&mut progress.resync_failing, &why));
+                    self.page_due = Instant::now() + RESYNC_RETRY;
+                }
+            }
+            return;
         };
         // The resync is not late, however old the opt-out is.
         let event = page
@@ -264,34 +292,32 @@ impl Run {
             resync.next_page = Some(std::mem::take(next)).filter(|next| !next.is_empty());
             self.page = None;
         }
-        self.queue.push(
-            event.filter(|event| !self.delivery.to.options.skipped.contains(&event.id)),
-            mark,
-            Instant::now(),
-            now_ms(),
-        );
-        Ok(())
+        self.queue.push(event.filter(|event| self.delivery.wants(event)), mark, Instant::now(), now_ms());
     }
 
-    fn finish(&mut self, (event, attempt, result): (Outgoing, Attempt, Result<(), Failure>)) -> Result<(), End> {
-        telemetry::attempt(if result.is_ok() { "taken" } else { "failed" });
-        let is_gone = attempt.status == StatusCode::GONE.as_u16();
-        self.log.push_front(attempt);
-        self.log.truncate(LOGGED);
-        self.log_due.get_or_insert(Instant::now() + SAVE_LOG);
+    fn finish(&mut self, (event, attempt, result): (Outgoing, Option<Attempt>, Outcome)) -> Result<(), End> {
+        let status = attempt.as_ref().map(|attempt| attempt.status);
+        let is_gone = status == Some(StatusCode::GONE.as_u16());
+        if let Some(attempt) = attempt {
+            telemetry::attempt(if result.is_ok() { "taken" } else { "failed" });
+            self.log.push_front(attempt);
+            self.log.truncate(LOGGED);
+            self.log_due.get_or_insert(Instant::now() + SAVE_LOG);
+        }
         let is_parked = self.queue.finish(&event, result.as_ref().copied(), Instant::now(), now_ms());
         match result {
-            Ok(()) => self
-                .delivery
-                .progress(|progress| (progress.delivered, progress.failing) = (progress.delivered + 1, None)),
+            Ok(()) => self.delivery.progress(|progress| {
+                (progress.delivered, progress.failing) = (progress.delivered + u64::from(status.is_some()), None);
+            }),
             Err(failure) if is_gone => return Err(End::Pause(failure.why)),
             Err(_) if is_parked => {
-                if self.queue.waiting().0 == 0 && !self.queue.is_full() {
+                if self.queue.waiting().0 == 0 {
                     self.delivery.progress(|progress| progress.failing = None);
                 }
             }
             Err(Failure { why, .. }) => {
-                if self.delivery.note_failing(&why) + GIVE_UP_MS <= now_ms() {
+                let since_ms = self.delivery.progress(|it| self.delivery.note_failing(&mut it.failing, &why));
+                if since_ms + GIVE_UP_MS <= now_ms() {
                     return Err(End::Pause(format!("it has failed for a day: {why}")));
                 }
             }
@@ -301,6 +327,9 @@ impl Run {
 
     /// Saves the parked events, and only then lets the cursor pass them.
     async fn save(&mut self) -> Result<(), End> {
+        if self.queue.take_overflow() {
+            self.delivery.progress(|progress| (progress.missed_ms, progress.overflow_ms) = (now_ms(), now_ms()));
+        }
         if let Some((of_parked, of_log)) = &mut self.versions {
             if self.queue.take_dirty() {
                 self.delivery.write(CellName::Parked, of_parked, &self.queue.parked().collect::<Vec<_>>()).await?;
@@ -309,19 +338,19 @@ impl Run {
                 self.delivery.write(CellName::DeliveryLog, of_log, &self.log).await?;
             }
         }
-        if self.queue.is_full() {
-            self.delivery.note_failing("too many events are parked; fix the target, or skip them");
-        }
         let (Mark { cursor, resync }, (open, oldest_ms)) = (self.queue.mark().clone(), self.queue.waiting());
         let (backlog, parked) = (self.subscription.backlog() + open as u64, self.queue.parked().count() as u64);
-        self.delivery.progress(|progress| {
+        let overflow_ms = self.delivery.progress(|progress| {
             if resync.as_ref().is_some_and(|resync| resync.next_page.is_none() && resync.began_ms >= progress.missed_ms)
             {
                 progress.missed_ms = 0;
             }
             (progress.cursor, progress.resync) = (cursor, resync);
             (progress.backlog, progress.oldest_ms, progress.parked) = (backlog, oldest_ms.unwrap_or(0), parked);
+            progress.overflow_ms
         });
-        Ok(())
+        // If a user has skipped the parked events, the target may still reject the others.
+        let is_repaired = self.queue.is_drained() && overflow_ms > self.delivery.to.options.skip_parked_ms;
+        if is_repaired { Err(End::Resync) } else { Ok(()) }
     }
 }

@@ -45,7 +45,9 @@ impl Webhooks {
             return Err(Error::NotReady);
         }
         let found = known.catalog.tenant_named(tenant).and_then(|tenant| Some((tenant.id, tenant.webhooks.get(name)?)));
-        let Some((tenant, webhook)) = found else { return Err(Error::NotSigned) };
+        // The restore may bring the webhook back, so the provider must try again.
+        let is_restore_due = known.catalog.awaits_restore() || known.catalog.restoring.is_some();
+        let (tenant, webhook) = found.ok_or(if is_restore_due { Error::NotReady } else { Error::NotSigned })?;
         let Direction::Inbound(from) = &webhook.direction else { return Err(Error::NotSigned) };
         let secret = self.verify(webhook, from, request)?;
         let slot = self.inbound.take(Account::Tenant(tenant), 1, &known.catalog).map_err(|_| Error::Busy)?;

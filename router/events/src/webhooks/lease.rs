@@ -53,6 +53,10 @@ pub struct Progress {
     /// The last replay that was started.
     pub replay: Option<RequestId>,
     pub resync: Option<Resync>,
+    /// Why the resync does not advance.
+    pub resync_failing: Option<Failing>,
+    /// When a rejected event last found no room among the parked ones, or 0. A resync makes up for it.
+    pub overflow_ms: u64,
 }
 
 /// How far a resync has come.
@@ -83,7 +87,10 @@ fn outbound(catalog: &Catalog) -> impl Iterator<Item = (TenantId, &String, &Webh
 }
 
 fn measure(active: &[&Progress], paused: usize) {
-    telemetry::webhooks("failing", active.iter().filter(|it| it.failing.is_some()).count());
+    telemetry::webhooks(
+        "failing",
+        active.iter().filter(|it| it.failing.is_some() || it.resync_failing.is_some()).count(),
+    );
     telemetry::webhooks("missed_events", active.iter().filter(|it| it.missed_ms > 0).count());
     telemetry::webhooks("paused", paused);
     let oldest_ms = active.iter().map(|it| it.oldest_ms).filter(|ms| *ms > 0).min();

@@ -18,7 +18,7 @@ use dnc_proto::v1;
 use http::{HeaderName, HeaderValue};
 
 use super::send::{CLOUD_EVENTS, HeadersOf, JSON};
-use super::{Of, Webhooks, providers, sign};
+use super::{Of, Webhooks, providers, sign, vicidial};
 use crate::event::Kind;
 use crate::filter::Filter;
 use crate::{Error, cursor};
@@ -42,6 +42,10 @@ const OWN_HEADERS: [&str; 9] = [
 /// Refuses a field that is given, and means nothing for a webhook of this direction.
 fn refuse(field: &'static str, is_given: bool, direction: &str) -> Result<(), Invalid> {
     if is_given { Err(Invalid::new(field, format!("applies only to {direction} webhooks"))) } else { Ok(()) }
+}
+
+fn refuse_for_vicidial(field: &'static str, is_given: bool, options: &OutboundOptions) -> Result<(), Invalid> {
+    if is_given && options.vicidial.is_some() { Err(Invalid::new(field, "does not apply to VICIdial")) } else { Ok(()) }
 }
 
 fn filter(asked: v1::EventFilter) -> Result<EventFilter, Error> {
@@ -79,6 +83,7 @@ impl Webhooks {
             headers,
             content_type,
             forward_url,
+            vicidial: list,
         } = asked;
         check_name(&name).map_err(|why| Invalid::new("name", why.to_string()))?;
         let wanted = wanted.unwrap_or_default();
@@ -86,15 +91,20 @@ impl Webhooks {
         let direction = if provider.is_empty() {
             refuse("forward_url", !forward_url.is_empty(), "inbound")?;
             let (headers, is_cloud_events) = (self.seal_headers(id, &headers)?, is_cloud_events(&content_type)?);
-            let options = OutboundOptions { headers, is_cloud_events, ..OutboundOptions::default() };
+            let vicidial = list.map(vicidial::settings).transpose()?;
+            let options = OutboundOptions { headers, is_cloud_events, vicidial, ..OutboundOptions::default() };
+            refuse_for_vicidial("filter", wanted != v1::EventFilter::default(), &options)?;
+            refuse_for_vicidial("content_type", !content_type.is_empty(), &options)?;
             refuse("scope", !scope.is_empty(), "inbound")?;
-            let (url, filter) = (self.targets.read(&url)?.into(), filter(wanted)?);
+            let url = self.outbound_url(&url, &options)?;
+            let filter = options.vicidial.as_ref().map_or_else(|| filter(wanted), |list| Ok(vicidial::filter(list)))?;
             let seat = self.events.hub.seat(tenant)?;
             seat.heads_known().await?;
             Direction::Outbound(Outbound { url, filter, from: seat.cursor(), previous: None, paused: None, options })
         } else {
             refuse("filter", wanted != v1::EventFilter::default(), "outbound")?;
             refuse("headers", !headers.is_empty(), "outbound")?;
+            refuse("vicidial", list.is_some(), "outbound")?;
             refuse("content_type", !content_type.is_empty(), "outbound")?;
             let options = InboundOptions { forward_url: self.forward_url(&forward_url)?, previous: None };
             let provider = Provider::ALL.into_iter().find(|known| known.as_str() == provider);
@@ -112,6 +122,10 @@ impl Webhooks {
         let (mut made, mut previous, overlap_s) = (String::new(), None, asked.overlap_s.unwrap_or(OVERLAP_S));
         if overlap_s > MAX_OVERLAP_S {
             return Err(Invalid::new("overlap_s", "must be at most 30 days").into());
+        }
+        if let Direction::Outbound(to) = &webhook.direction {
+            refuse_for_vicidial("rotate", asked.rotate, &to.options)?;
+            refuse_for_vicidial("content_type", !asked.content_type.is_empty(), &to.options)?;
         }
         // A repeated update must not end the overlap of the secret before, unless it asks for that.
         let is_repeated = asked.overlap_s.is_none()
@@ -145,9 +159,9 @@ impl Webhooks {
                     to.options.is_cloud_events = is_cloud_events(&asked.content_type)?;
                 }
                 if !asked.url.is_empty() {
-                    to.url = self.targets.read(&asked.url)?.into();
+                    to.url = self.outbound_url(&asked.url, &to.options)?;
                 }
-                to.previous = previous.or(to.previous.take());
+                to.previous = previous.or(to.previous.take()).filter(|_| to.options.vicidial.is_none());
                 let known = self.cluster.known();
                 match asked.paused {
                     Some(true) => to.paused = to.paused.take().or(Some("paused by a user".into())),
@@ -182,6 +196,9 @@ impl Webhooks {
     fn seal(&self, id: RequestId, direction: &Direction, given: &str) -> Result<(SealedKey, String), Error> {
         let made = match direction {
             Direction::Inbound(from) => providers::check_secret(from.provider, given).map(|()| String::new())?,
+            Direction::Outbound(to) if to.options.vicidial.is_some() => {
+                vicidial::login(given).map(|_| String::new())?
+            }
             Direction::Outbound(_) if given.is_empty() => sign::secret(),
             Direction::Outbound(_) => sign::key(given).map(|_| String::new())?,
         };
@@ -203,12 +220,25 @@ impl Webhooks {
                 );
             }
         }
+        self.cluster.reaches_level(dnc_core::feed::LEVEL).await;
         let change = Change::SetWebhook { tenant, name: name.clone(), webhook: Box::new(webhook.clone()) };
         // Without a barrier: a shard that is down must not cost the caller a secret that is shown once.
         let (_, known) = decide::propose(&self.cluster, &change, decide::deadline()).await?;
         let tenant = known.catalog.tenants.get(&tenant).ok_or(Error::NotReady)?;
         let webhook = self.status().await.show(&tenant.name, &name, &webhook);
         Ok(v1::CreatedWebhook { webhook: Some(webhook), secret })
+    }
+
+    fn outbound_url(&self, url: &str, options: &OutboundOptions) -> Result<String, Invalid> {
+        let url = self.targets.read(url)?;
+        // VICIdial's own examples have the password there, and URLs are not stored encrypted.
+        if options.vicidial.is_some() && url.query().is_some() {
+            return Err(Invalid::new(
+                "url",
+                "must have no query for VICIdial; give the user and password as the secret",
+            ));
+        }
+        Ok(url.into())
     }
 
     fn forward_url(&self, url: &str) -> Result<String, Invalid> {

@@ -18,6 +18,7 @@ mod sign;
 mod target;
 #[cfg(test)]
 mod tests;
+mod vicidial;
 
 use std::sync::Arc;
 

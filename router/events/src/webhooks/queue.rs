@@ -14,7 +14,7 @@ const LANES: usize = 8;
 const PARKED_LANES: usize = 2;
 /// The events that are neither delivered nor parked.
 const MAX_OPEN: usize = 256;
-/// The bytes of parked events at which no more events are taken: they must fit one cell.
+/// The most bytes of parked events: they must fit one cell.
 const MAX_PARKED_BYTES: usize = 400 << 10;
 /// The delays between attempts to deliver one event.
 const RETRY: RetryPolicy = RetryPolicy::jittered(Duration::from_secs(1), Duration::from_secs(600));
@@ -63,6 +63,8 @@ pub struct Queue<Mark> {
     may_park: bool,
     /// Whether the parked events have changed since they were saved.
     is_dirty: bool,
+    /// Whether events were dropped for lack of room since that was last reported.
+    has_overflowed: bool,
 }
 
 /// The events of one key, with their sequence numbers.
@@ -100,17 +102,40 @@ impl<Mark: Clone> Queue<Mark> {
         for event in saved {
             parked.entry(event.key()).or_insert_with(|| Chain::new(now)).events.push_back((0, event));
         }
-        Self { active, parked, open, last, taken: 0, delivered: 0, parked_bytes, may_park, is_dirty: false }
+        Self {
+            active,
+            parked,
+            open,
+            last,
+            taken: 0,
+            delivered: 0,
+            parked_bytes,
+            may_park,
+            is_dirty: false,
+            has_overflowed: false,
+        }
     }
 
     /// Whether the next event could be sent at once. Taking no more than that lets a new opt-out go ahead in the source.
     pub fn has_room(&self) -> bool {
-        self.active.len() < LANES && self.open.len() < MAX_OPEN && !self.is_full()
+        self.active.len() < LANES && self.open.len() < MAX_OPEN
     }
 
-    /// Whether so many events are parked that no other is taken.
-    pub fn is_full(&self) -> bool {
-        self.parked_bytes >= MAX_PARKED_BYTES
+    /// Whether most of the room for parked events is free.
+    pub fn is_drained(&self) -> bool {
+        self.parked_bytes < MAX_PARKED_BYTES / 4
+    }
+
+    /// Drops a number's parked events if there are too many in all, so that the other numbers continue. An event in flight stays until
+    /// its result is known, so that no later one overtakes it.
+    fn enforce_limit(&mut self, key: &Key) {
+        let Some(chain) = self.parked.get_mut(key).filter(|_| self.parked_bytes > MAX_PARKED_BYTES) else { return };
+        let in_flight = usize::from(chain.due.is_none());
+        self.parked_bytes -= chain.events.drain(in_flight..).map(|(_, event)| event.size()).sum::<usize>();
+        if chain.events.is_empty() {
+            self.parked.remove(key);
+        }
+        self.has_overflowed = true;
     }
 
     /// Takes the next event of the source, if there is one, and the mark after it.
@@ -118,16 +143,18 @@ impl<Mark: Clone> Queue<Mark> {
         let before = std::mem::replace(&mut self.last, after);
         let Some(event) = event else { return };
         self.taken += 1;
-        if let Some(chain) = self.parked.get_mut(&event.key()) {
+        let key = event.key();
+        if let Some(chain) = self.parked.get_mut(&key) {
             // After a restart, the source repeats events in their order. One that is parked already moves to its place in that order.
             let known =
                 chain.events.iter().position(|(_, known)| known.id == event.id).and_then(|at| chain.events.remove(at));
             self.parked_bytes += if known.is_none() { event.size() } else { 0 };
             chain.events.push_back(known.unwrap_or((0, Outgoing { parked_ms: now_ms, ..event })));
             self.is_dirty = true;
+            self.enforce_limit(&key);
         } else {
             self.open.insert(self.taken, (before, event.at_ms));
-            self.active.entry(event.key()).or_insert_with(|| Chain::new(now)).events.push_back((self.taken, event));
+            self.active.entry(key).or_insert_with(|| Chain::new(now)).events.push_back((self.taken, event));
         }
     }
 
@@ -188,8 +215,9 @@ impl<Mark: Clone> Queue<Mark> {
             }
         }
         if !chain.events.is_empty() {
-            if is_parked { &mut self.parked } else { &mut self.active }.insert(key, chain);
+            if is_parked { &mut self.parked } else { &mut self.active }.insert(key.clone(), chain);
         }
+        self.enforce_limit(&key);
         is_parked
     }
 
@@ -211,6 +239,11 @@ impl<Mark: Clone> Queue<Mark> {
     /// All parked events.
     pub fn parked(&self) -> impl Iterator<Item = &Outgoing> {
         self.parked.values().flat_map(|chain| chain.events.iter().map(|(_, event)| event))
+    }
+
+    /// Whether events were dropped since the last call. Save that with the mark.
+    pub fn take_overflow(&mut self) -> bool {
+        std::mem::take(&mut self.has_overflowed)
     }
 
     /// Whether the parked events have changed since the last call.
@@ -273,6 +306,19 @@ mod tests {
         assert!((0..5).all(|_| !fail(&mut queue)));
         queue.push(Some(event(2, 2)), 2, Instant::now(), 1);
         assert!(fail(&mut queue));
+    }
+
+    #[test]
+    fn events_that_find_no_room_among_the_parked_ones_are_reported_and_hold_up_no_other() {
+        let (now, rejected) = (Instant::now(), Failure { why: "422".into(), is_rejection: true, ..Failure::default() });
+        let mut queue = filled(&[], Vec::new(), now);
+        for line in 1..=5 {
+            queue.push(Some(Outgoing { body: "x".repeat(MAX_PARKED_BYTES / 4), ..event(line, line) }), line, now, 1);
+            let sent = queue.start(now);
+            queue.finish(&sent[0], Err(&rejected), now, 1);
+            assert_eq!((queue.take_overflow(), queue.has_room(), *queue.mark()), (line > 3, true, line));
+        }
+        assert_eq!((ids(queue.parked()), queue.is_drained()), (vec!["1", "2", "3"], false));
     }
 
     #[test]

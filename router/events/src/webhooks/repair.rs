@@ -10,6 +10,7 @@ use dnc_core::catalog::Refusal;
 use dnc_core::cell::CellName;
 use dnc_core::failure::Invalid;
 use dnc_core::ids::{RequestId, TenantId};
+use dnc_core::number::PhoneNumber;
 use dnc_core::release::TENANT_ISOLATION;
 use dnc_core::webhook::{Direction, Outbound, OutboundOptions, Webhook};
 use dnc_optouts::suppress;
@@ -17,9 +18,9 @@ use dnc_proto::v1;
 use futures::{StreamExt, TryStreamExt};
 use serde_json::json;
 
-use super::Webhooks;
 use super::queue::Outgoing;
 use super::send::Attempt;
+use super::{Webhooks, vicidial};
 use crate::event::{Event, Kind, Severity};
 use crate::feeds::Feed;
 use crate::{Error, Message, cursor};
@@ -121,12 +122,11 @@ impl Webhooks {
         let _slot = self.forwarding.take(Account::Tenant(tenant), 1, &known.catalog).map_err(|_| Error::Busy)?;
         let source: Arc<str> =
             format!("/dnc/tenants/{}", known.catalog.tenants.get(&tenant).ok_or(Refusal::UnknownTenant)?.name).into();
+        let to = outbound(&webhook)?;
+        let number = to.options.vicidial.as_ref().and_then(|_| PhoneNumber::from_u64(vicidial::TEST_NUMBER).ok());
         let event = Event::now(Kind::Stream("dnc.webhook.test"), Severity::Low, json!({ "webhook": name }));
-        Ok(self
-            .send(&webhook, outbound(&webhook)?, &Message { event, source, cursor: String::new() }.into())
-            .await
-            .0
-            .into())
+        let message = Message { event: Event { number, ..event }, source, cursor: String::new() };
+        Ok(self.send(&webhook, to, &message.into()).await.0.into())
     }
 
     /// The new edition makes the delivering router start again, with the new options.

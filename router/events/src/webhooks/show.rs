@@ -11,8 +11,8 @@ use dnc_proto::v1;
 
 use super::activity::Activities;
 use super::lease::Deliveries;
-use super::send::{CLOUD_EVENTS, JSON};
-use super::{Webhooks, providers, shown};
+use super::send::content_type;
+use super::{Webhooks, providers, shown, vicidial};
 use crate::Error;
 
 /// What routers have recorded about all webhooks, as far as it can be read.
@@ -59,7 +59,10 @@ impl Status {
     fn outbound(&self, webhook: &Webhook, to: &Outbound) -> v1::Webhook {
         let progress =
             self.deliveries.as_ref().and_then(|all| all.progress.get(&webhook.id)).cloned().unwrap_or_default();
-        let failing = progress.failing.filter(|failing| failing.edition == webhook.edition);
+        let failing = [progress.failing, progress.resync_failing]
+            .into_iter()
+            .flatten()
+            .find(|failing| failing.edition == webhook.edition);
         let (state, problem) = match (&to.paused, &failing) {
             (Some(why), _) => ("paused", why.clone()),
             (None, Some(failing)) => ("failing", failing.why.clone()),
@@ -80,7 +83,8 @@ impl Status {
             missed_events_at: time_unless_zero(progress.missed_ms),
             resyncing: to.options.resync.is_some() && to.options.resync != finished,
             header_names: to.options.headers.as_ref().map(|(names, _)| names.clone()).unwrap_or_default(),
-            content_type: if to.options.is_cloud_events { CLOUD_EVENTS } else { JSON }.into(),
+            content_type: if to.options.vicidial.is_some() { "" } else { content_type(&to.options) }.into(),
+            vicidial: to.options.vicidial.as_ref().map(vicidial::shown),
             ..v1::Webhook::default()
         }
     }

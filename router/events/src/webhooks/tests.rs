@@ -1,5 +1,8 @@
 //! Signatures, targets and words; and what a target is sent.
 
+mod receiving;
+mod sending;
+
 use std::time::Duration;
 
 use base64::Engine;
@@ -99,6 +102,15 @@ fn a_stop_is_found_in_rcs_whatsapp_and_button_messages() {
         assert_eq!(texts(Provider::Bandwidth, format!(r#"[{{"type":"{kind}","message":{message}}}]"#)), ["STOP"]);
     }
     assert_eq!(texts(Provider::Twilio, "From=%2B12015550100&Body=&ButtonPayload=STOP".into()), ["STOP"]);
+    let subject = r#"{"data":{"event_type":"message.received","payload":{"text":"","subject":"STOP"}}}"#;
+    assert_eq!(texts(Provider::Telnyx, subject.into()), ["STOP"]);
+}
+
+#[test]
+fn a_whatsapp_sender_with_a_user_id_is_known_by_its_number() {
+    let body = b"From=whatsapp%3AUS.1234567890&WaId=12015550100&Body=STOP";
+    let found = Request { headers: &HeaderMap::new(), body }.texts(Provider::Twilio).expect("a message");
+    assert_eq!(found[0].from, "+12015550100");
 }
 
 #[test]
@@ -160,15 +172,21 @@ async fn a_name_that_leads_inside_is_not_connected_to() {
     assert!(dnc_remote::http_cause(request.send().await.expect_err("it is inside")).contains("private_targets"));
 }
 
-#[tokio::test]
-async fn a_restored_webhook_sends_nothing_until_it_is_resumed_and_a_new_secret_signs_beside_the_old_one() {
-    let (fake, (port, mut taken), folder) = (Fake::upgraded(), target().await, tempfile::tempdir().expect("a folder"));
+/// Webhooks that may send to loopback.
+pub fn on_loopback(fake: &Fake) -> Webhooks {
+    let folder = tempfile::tempdir().expect("a folder");
     let options =
         EventOptions { private_targets: vec!["127.0.0.0/8".parse().expect("a network")], ..EventOptions::default() };
     std::fs::write(folder.path().join("key"), "05".repeat(32)).expect("written");
     let secrets = Secrets::load(&folder.path().join("key")).expect("a key");
-    let webhooks = Webhooks::new(events(&fake, &options), Suppressions::new(fake.shared(), Duration::from_secs(1)))
-        .with_secrets(secrets);
+    Webhooks::new(events(fake, &options), Suppressions::new(fake.shared(), Duration::from_secs(1)))
+        .with_secrets(secrets)
+}
+
+#[tokio::test]
+async fn a_restored_webhook_sends_nothing_until_it_is_resumed_and_a_new_secret_signs_beside_the_old_one() {
+    let (fake, (port, mut taken)) = (Fake::upgraded(), target().await);
+    let webhooks = on_loopback(&fake);
     let (tenant, name) = (DEFAULT_TENANT_ID, String::from("crm"));
     let asked =
         v1::CreateWebhookRequest { name: name.clone(), url: format!("http://127.0.0.1:{port}/"), ..Default::default() };
