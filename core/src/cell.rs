@@ -21,6 +21,8 @@ pub enum CellName {
     DeliveryLog(RequestId),
     /// The last message and the last refusal of each inbound webhook.
     InboundActivity,
+    /// When a router last started a scheduled backup.
+    BackupStart,
 }
 
 /// What a cell holds. Nodes do not look into it.

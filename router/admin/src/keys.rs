@@ -195,6 +195,8 @@ impl ApiKeys {
         (key, record): (ApiKey, KeyRecord),
         change: impl FnOnce(KeyRecord) -> Change,
     ) -> Result<Created, Error> {
+        // A new cluster reaches that level a moment after it is ready.
+        self.cluster.reaches_level(dnc_core::access::LEVEL).await;
         let (_, known) = decide::propose(&self.cluster, &change(record.clone()), decide::deadline()).await?;
         info!(key = %record.id, role = %record.role, "API key created");
         Ok(Created { known, record: Arc::new(record), key, notes: Vec::new() })

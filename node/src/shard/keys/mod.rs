@@ -358,6 +358,7 @@ pub fn cell(name: CellName) -> Vec<u8> {
         CellName::Parked(webhook) => Key::of(CELL).byte(b'p').u128(webhook.0).0,
         CellName::DeliveryLog(webhook) => Key::of(CELL).byte(b'l').u128(webhook.0).0,
         CellName::InboundActivity => vec![CELL, b'i'],
+        CellName::BackupStart => vec![CELL, b'b'],
     }
 }
 

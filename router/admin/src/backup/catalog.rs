@@ -95,9 +95,11 @@ impl Kept {
     /// What a catalog is told of it, part by part.
     pub fn parts(&self) -> impl Iterator<Item = RestorePart> + '_ {
         let tenants = self.tenants.iter().cloned().map(RestorePart::Tenant);
-        let registries = self.registries.iter().map(|registry| RestorePart::Registry(Box::new(alone(registry))));
+        let (live, lists): (Vec<_>, Vec<_>) = self.registries.iter().partition(|registry| registry.kind.is_live());
+        // Opt-outs are accepted again as soon as their registry is staged.
+        let registries = live.into_iter().chain(lists).map(|registry| RestorePart::Registry(Box::new(alone(registry))));
         let rules = self.rules.iter().cloned().map(RestorePart::Rule);
-        tenants.chain(registries).chain(rules)
+        registries.chain(tenants).chain(rules)
     }
 }
 

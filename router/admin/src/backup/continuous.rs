@@ -6,7 +6,7 @@ use std::time::Duration;
 use dnc_clock::now_ms;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::change_log::Writer;
+use super::change_log::{Damage, Writer};
 use super::{Backups, Error};
 use crate::telemetry;
 
@@ -24,6 +24,10 @@ pub struct BackupStatus {
     pub recovery_point_ms: Option<u64>,
     /// Why this router last failed to read or write the change log.
     pub log_problem: Option<String>,
+    /// What was wrong with the change log when this router last read it back.
+    pub log_damage: Option<Damage>,
+    /// Whether this is a new cluster that cannot tell yet whether it replaces another one.
+    pub is_predecessor_unknown: bool,
     /// Why its last scheduled backup failed.
     pub backup_problem: Option<String>,
     /// Unrelated clusters with backups in the location.
@@ -39,7 +43,9 @@ pub struct ContinuousBackup {
 impl BackupStatus {
     /// The age of the oldest change that the location may lack, in milliseconds.
     pub fn lag_ms(&self, now_ms: u64) -> Option<u64> {
-        self.expected_since_ms.map(|since_ms| now_ms.saturating_sub(self.recovery_point_ms.unwrap_or(since_ms)))
+        let intact_ms = self.log_damage.as_ref().map(|damage| damage.complete_through_ms);
+        let complete_ms = intact_ms.or(self.recovery_point_ms);
+        self.expected_since_ms.map(|since_ms| now_ms.saturating_sub(complete_ms.unwrap_or(since_ms)))
     }
 }
 
@@ -75,8 +81,8 @@ impl ContinuousBackup {
             }
         };
         if backups.status().is_configured {
-            let _: Option<((), ())> =
-                backups.stop.run_until_cancelled(async { tokio::join!(self.writer.run(), measuring) }).await;
+            let all = async { tokio::join!(self.writer.run(), measuring, backups.watch_integrity()) };
+            let _: Option<((), (), ())> = backups.stop.run_until_cancelled(all).await;
         }
         self
     }

@@ -13,6 +13,7 @@ mod choose;
 mod continuous;
 mod create;
 mod error;
+mod integrity;
 mod lines;
 mod manifest;
 mod plan;
@@ -38,6 +39,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore};
 use tokio_util::sync::CancellationToken;
 
+pub use self::change_log::Damage;
 use self::change_log::{ChangeLog, Replay};
 pub use self::continuous::{BackupStatus, ContinuousBackup};
 pub use self::error::Error;
@@ -93,6 +95,9 @@ impl Backups {
 
     /// Makes a backup.
     pub async fn create(&self, place: &str, progress: &Progress) -> Result<v1::BackupResult, Error> {
+        if self.status().is_predecessor_unknown {
+            return Err(Error::NotReady);
+        }
         let work = async {
             let store = Store::open_to_write(place, &self.lists.sync).await?.with_keys(&self.schedule).await?;
             create::run(&self.cluster, &store, &create::name(clock::timestamp()), progress).await

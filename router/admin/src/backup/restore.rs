@@ -2,7 +2,7 @@
 //!
 //! All files are verified before anything is changed ([`Plan`]). Then the catalog notes that it is being restored, which keeps
 //! everybody else from changing it; the shards take entries and blocks; and one change of the catalog makes all of it
-//! count. Until then there is no registry, so no check is CLEAR. Every step can be done twice: a restore that was
+//! count. Until then no registry is in force, so no check is CLEAR; new opt-outs go to the staged ones. Every step can be done twice: a restore that was
 //! interrupted is begun again, and finds what is there.
 
 use std::sync::Arc;

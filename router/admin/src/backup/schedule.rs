@@ -1,16 +1,17 @@
 //! Backups by schedule, of which the newest are kept.
 //!
 //! Every router that has the same settings looks at the place when a backup is due, at a moment of its own; whoever looks first makes
-//! it, and the others see that it was begun. Two that begin in the same second make one more than is needed, which is deleted
-//! in its turn. So no word of the cluster is needed, and backups go on while nothing can be decided.
+//! it, and the others see that it was begun. A cell decides between two that look in the same moment. Without it, below feature level 5,
+//! they make one more than is needed, which is deleted in its turn. Backups go on while the meta group cannot decide.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use dnc_clock::{self as clock, now_ms};
-use dnc_cluster::can_answer;
+use dnc_cluster::{SharedCluster, can_answer, cells};
 use dnc_core::catalog::Catalog;
+use dnc_core::cell::CellName;
 use dnc_core::release::TENANT_ISOLATION;
 use dnc_lists::schedule::{BadSchedule, Schedule};
 use dnc_retry::RetryPolicy;
@@ -30,6 +31,8 @@ const STAGGER_MS: u64 = 60_000;
 const URGENT_STAGGER_MS: u64 = 2_000;
 /// How long another router's backup is waited for in that case.
 const URGENT_WAIT_MS: u64 = 300_000;
+/// The time in which a backup that a router has started shows in the location.
+const START_MS: u64 = 10_000;
 /// The place is looked at so often at least.
 const LOOK_MS: u64 = 3_600_000;
 /// When a look that failed is repeated.
@@ -131,6 +134,9 @@ impl Backups {
         };
         let (mut next_ms, mut own) = look().await?;
         if next_ms <= now_ms() {
+            if has_log && !may_start(&self.cluster, now_ms()).await {
+                return Ok(now_ms() + START_MS);
+            }
             let (sender, _unheard) = mpsc::channel(1);
             let (name, progress) = (create::name(clock::timestamp()), Progress::new(sender));
             let work = tokio::time::timeout(LIMIT, create::run(&self.cluster, &store, &name, &progress));
@@ -173,6 +179,17 @@ impl Backups {
 /// Whether a backup of the cluster would have its data.
 fn has_data(catalog: &Catalog) -> bool {
     can_answer(catalog) && catalog.restoring.is_none() && !catalog.awaits_restore()
+}
+
+/// Whether this router may start a backup: not if another one has just done so. In doubt it may, since one too many does no harm.
+async fn may_start(cluster: &SharedCluster, now_ms: u64) -> bool {
+    let Ok((version, (last_ms, _))) = cells::read::<(u64, u64)>(cluster, CellName::BackupStart).await else {
+        return true;
+    };
+    // Without the random part, two writes of the same time would both succeed.
+    let own = (now_ms, rand::random::<u64>());
+    last_ms.abs_diff(now_ms) >= START_MS
+        && cells::replace(cluster, CellName::BackupStart, version, &own).await != Ok(false)
 }
 
 /// When the next backup is due: by the schedule after the last usable one was begun, or now if there is none. One that is being made
@@ -218,6 +235,14 @@ mod tests {
         assert_eq!(due(&schedule, last, &begun, now), ms("2026-12-21T02:00:00Z"), "somebody is making it");
         let later = now + LIMIT.as_millis() as u64;
         assert_eq!(due(&schedule, last, &begun, later), ms("2026-12-20T02:00:00Z"), "it was interrupted");
+    }
+
+    #[tokio::test]
+    async fn only_one_of_the_routers_that_find_a_backup_due_starts_it() {
+        let (cluster, now) = (dnc_cluster::testing::Fake::upgraded().shared(), ms("2026-12-20T02:00:30Z"));
+        let (one, other) = tokio::join!(may_start(&cluster, now), may_start(&cluster, now));
+        assert!(one != other && !may_start(&cluster, now + 1_000).await);
+        assert!(may_start(&cluster, now + START_MS).await, "the first router may have died");
     }
 
     #[test]

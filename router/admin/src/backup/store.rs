@@ -1,45 +1,35 @@
 //! Where backups are: a folder or a bucket, through OpenDAL. Each backup is a folder in it, each file is written under
 //! another name first and appears whole, and whatever is read or written is hashed on its way.
 
-use std::fs::Permissions;
-use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
-use std::path::{Path, PathBuf};
+mod directory;
+mod sink;
+mod source;
+
+use std::path::PathBuf;
 use std::time::Duration;
 
 use dnc_core::failure::Invalid;
-use dnc_core::hex;
-use dnc_data_dir::Owner;
 use dnc_keyring::Keyring;
 use dnc_remote::{Location, NOT_ALLOWED, RateLimit, SyncOptions, bucket, object_storage_cause as cause};
 use futures::{StreamExt, TryStreamExt};
 use opendal::layers::TimeoutLayer;
-use opendal::options::{ListOptions, ReaderOptions, WriteOptions};
-use opendal::{Buffer, BufferStream, ErrorKind, Operator, Writer};
-use prost::bytes::Bytes;
-use sha2::{Digest, Sha256};
-use tokio::time::timeout;
+use opendal::options::ListOptions;
+use opendal::{ErrorKind, Operator};
 
-use super::change_log::HEAD;
+use self::directory::{data_folder, folder};
+pub use self::sink::Sink;
+pub use self::source::Source;
 use super::error::Error;
-use super::manifest::{self, File, Manifest, is_backup_name};
+use super::manifest::{self, Manifest, is_backup_name};
 use super::progress::Progress;
 use super::schedule::BackupOptions;
-use super::seal::{self, Opener, Sealer};
 
 /// Bytes that are written, or read, at a time.
 const PIECE: usize = 1 << 20;
-/// Bytes of one part of a file in a bucket, which has 10,000 of them at most.
-const PART: usize = 32 << 20;
 /// Most backups that one place may hold.
 const MAX_BACKUPS: usize = 10_000;
 /// The most files that are listed in one directory.
 const MAX_FILES: usize = 2_000_000;
-/// Files that are being written are in this folder of the place.
-const WRITING: &str = ".writing";
-/// What a folder has that its owner alone can use.
-const PRIVATE: u32 = 0o700;
-/// A file to which nothing was written for so long is not being written: no backup takes longer.
-const ABANDONED: Duration = super::LIMIT;
 /// How long the place may take for one piece.
 const IDLE: Duration = Duration::from_secs(120);
 
@@ -50,31 +40,6 @@ pub struct Store {
     /// The folder that it is, if it is one.
     folder: Option<PathBuf>,
     keys: Keyring,
-}
-
-/// A file being written.
-pub struct Sink {
-    writer: Writer,
-    sealer: Option<Sealer>,
-    path: String,
-    buffer: Vec<u8>,
-    hash: Sha256,
-    bytes: u64,
-}
-
-/// A file being read. One of a backup is compared with the manifest when it ends.
-pub struct Source {
-    stream: BufferStream,
-    waiting: Buffer,
-    name: String,
-    /// The SHA-256 that the manifest lists.
-    expected: Option<String>,
-    hash: Sha256,
-    /// If what it holds is sealed, and is wanted.
-    opener: Option<Opener>,
-    /// The keys and the path, until the first bytes show whether it is sealed.
-    undecided: Option<(Keyring, String)>,
-    has_ended: bool,
 }
 
 // === impl Store ===
@@ -225,25 +190,6 @@ impl Store {
         self.operator.delete(&format!("{directory}/{file}")).await.map_err(|why| failed("delete", file, &why))
     }
 
-    /// Begins a backup. Of a folder only the router's user can read it: there are phone numbers in it.
-    pub async fn begin(&self, backup: &str) -> Result<(), Error> {
-        let Some(place) = self.folder.clone() else {
-            return Ok(());
-        };
-        let (writing, own) = (place.join(WRITING), place.join(backup));
-        let made = tokio::task::spawn_blocking(move || {
-            private(&writing)?;
-            sweep(&writing)?;
-            private(&own)
-        });
-        let made = made.await.unwrap_or_else(|_| Err(std::io::Error::other("the task was aborted")));
-        made.map_err(|why| Error::Store {
-            doing: "create the directory for",
-            file: backup.into(),
-            why: why.to_string(),
-        })
-    }
-
     /// Deletes a backup, complete or not. Its manifest goes first: without it there is none.
     pub async fn remove(&self, backup: &str) -> Result<(), Error> {
         let failed = |why| failed("delete", backup, &why);
@@ -257,263 +203,6 @@ impl Store {
         }
         self.operator.delete(&folder).await.map_err(failed)
     }
-
-    /// Begins a file of a backup.
-    pub async fn create(&self, backup: &str, file: &str) -> Result<Sink, Error> {
-        let path = format!("{backup}/{file}");
-        let options = WriteOptions { chunk: Some(PART), ..WriteOptions::default() };
-        let writer = self.operator.writer_options(&path, options).await.map_err(|why| failed("write", &path, &why))?;
-        // Whoever looks for a backup reads its manifest, with or without keys.
-        let sealer = if [manifest::MANIFEST, HEAD].contains(&file) { None } else { Sealer::begin(&self.keys, &path) };
-        let (sealer, buffer) = sealer.map_or_else(Default::default, |(sealer, head)| (Some(sealer), head));
-        let mut sink = Sink { writer, sealer, path, buffer: Vec::with_capacity(PIECE), hash: Sha256::new(), bytes: 0 };
-        if !buffer.is_empty() {
-            sink.store(buffer).await?;
-        }
-        Ok(sink)
-    }
-
-    /// Makes sure that the names of a backup's files survive a power cut: of a folder they are in its directory.
-    pub async fn settle(&self, backup: &str) -> Result<(), Error> {
-        let Some(folder) = self.folder.clone() else {
-            return Ok(());
-        };
-        let inner = folder.join(backup);
-        let synced = tokio::task::spawn_blocking(move || {
-            [inner, folder].into_iter().try_for_each(|folder| std::fs::File::open(folder)?.sync_all())
-        });
-        let synced = synced.await.unwrap_or_else(|_| Err(std::io::Error::other("the task was aborted")));
-        synced.map_err(|why| Error::Store { doing: "sync", file: backup.into(), why: why.to_string() })
-    }
-
-    /// Reads what a file of a backup holds.
-    pub async fn read(&self, backup: &Manifest, file: &File) -> Result<Source, Error> {
-        self.check_key(backup)?;
-        let source = self.stored(&backup.name, file).await?;
-        let path = || format!("{}/{}", backup.name, file.name);
-        let opener = (!backup.encrypted_with.is_empty()).then(|| Opener::new(self.keys.clone(), path()));
-        Ok(Source { opener, ..source })
-    }
-
-    /// Reads a file of a backup as it is stored.
-    pub async fn stored(&self, backup: &str, file: &File) -> Result<Source, Error> {
-        let (source, size) = self.source(backup, &file.name).await?;
-        if size != file.bytes {
-            let why = format!("it has {size} bytes, but the manifest lists {}", file.bytes);
-            return Err(Error::damaged(&file.name, why));
-        }
-        Ok(Source { expected: Some(file.sha256.clone()), ..source })
-    }
-
-    /// Reads a file that no manifest lists, and decrypts it if it is encrypted. The caller verifies its content.
-    pub async fn read_unlisted(&self, directory: &str, file: &str) -> Result<Source, Error> {
-        let undecided = Some((self.keys.clone(), format!("{directory}/{file}")));
-        Ok(Source { undecided, ..self.source(directory, file).await?.0 })
-    }
-
-    async fn source(&self, directory: &str, file: &str) -> Result<(Source, u64), Error> {
-        let path = format!("{directory}/{file}");
-        let options = ReaderOptions { chunk: Some(4 * PIECE), ..ReaderOptions::default() };
-        let opened = self.operator.reader_options(&path, options).await.map_err(|why| unreadable(file, &why))?;
-        let size = self.operator.stat(&path).await.map_err(|why| unreadable(file, &why))?.content_length();
-        let stream = opened.into_stream(0..size).await.map_err(|why| unreadable(file, &why))?;
-        let (waiting, name, hash) = (Buffer::new(), file.to_owned(), Sha256::new());
-        Ok((
-            Source { stream, waiting, name, expected: None, hash, opener: None, undecided: None, has_ended: false },
-            size,
-        ))
-    }
-}
-
-/// Makes a folder that nobody else can read, or makes one that is there so.
-fn private(folder: &Path) -> std::io::Result<()> {
-    match std::fs::DirBuilder::new().mode(PRIVATE).create(folder) {
-        Err(why) if why.kind() == std::io::ErrorKind::AlreadyExists => {
-            std::fs::set_permissions(folder, Permissions::from_mode(PRIVATE))
-        }
-        made => made,
-    }
-}
-
-/// Deletes what routers have left that were killed while they wrote.
-fn sweep(writing: &Path) -> std::io::Result<()> {
-    for file in std::fs::read_dir(writing)? {
-        let file = file?;
-        let written = file.metadata().and_then(|found| found.modified());
-        let swept = written.and_then(|written| match written.elapsed() {
-            Ok(age) if age > ABANDONED => std::fs::remove_file(file.path()),
-            _ => Ok(()),
-        });
-        // Another router may be done with it in this moment.
-        if let Err(why) = swept
-            && why.kind() != std::io::ErrorKind::NotFound
-        {
-            return Err(why);
-        }
-    }
-    Ok(())
-}
-
-/// Why a folder is no place for backups, if a voter or a node has its data there: one that gives its data up would take them along.
-async fn data_folder(path: PathBuf) -> Option<String> {
-    let look = move || (dnc_data_dir::find(&path, |_| Vec::new()), dnc_data_dir::has_store(&path));
-    let (found, has_store) = tokio::task::spawn_blocking(look).await.ok()?;
-    match found.map(|found| found.first().map(|found| found.owner)) {
-        Ok(None | Some(Owner::Backups)) => has_store.then(|| {
-            "this is the data directory of a meta voter or a node; use a separate directory for backups".into()
-        }),
-        Ok(Some(theirs)) => {
-            Some(format!("this is the data directory of {theirs}; use a separate directory for backups"))
-        }
-        Err(newer) => Some(newer.to_string()),
-    }
-}
-
-fn folder(path: &Path, to_write: bool) -> opendal::Result<Operator> {
-    let mut builder = opendal::services::Fs::default().root(&path.to_string_lossy());
-    if to_write {
-        builder = builder.atomic_write_dir(&path.join(WRITING).to_string_lossy());
-    }
-    Operator::new(builder)
-}
-
-// === impl Sink ===
-
-impl Sink {
-    /// Adds these bytes.
-    pub async fn write(&mut self, bytes: &[u8], progress: &Progress) -> Result<(), Error> {
-        self.buffer.extend_from_slice(bytes);
-        if self.buffer.len() >= PIECE { self.flush(progress).await } else { Ok(()) }
-    }
-
-    /// Ends the file: from here on it is there, whole. How long it is, and its SHA-256.
-    pub async fn finish(mut self, progress: &Progress) -> Result<(u64, String), Error> {
-        self.flush(progress).await?;
-        if let Some(sealer) = self.sealer.take() {
-            self.store(sealer.finish()).await?;
-        }
-        let closed = within(&self.path, self.writer.close()).await;
-        self.or_nothing(closed).await?;
-        Ok((self.bytes, hex(&self.hash.finalize())))
-    }
-
-    /// Deletes what there is of a file that cannot be written: on a full disk it would keep the room that the next try needs.
-    pub async fn or_nothing<T>(&mut self, done: Result<T, Error>) -> Result<T, Error> {
-        if done.is_err()
-            && let Err(error) = within(&self.path, self.writer.abort()).await
-        {
-            tracing::debug!(%error, "failed to remove a partial backup file");
-        }
-        done
-    }
-
-    async fn flush(&mut self, progress: &Progress) -> Result<(), Error> {
-        let piece = std::mem::replace(&mut self.buffer, Vec::with_capacity(PIECE));
-        progress.advance(0, piece.len() as u64);
-        let piece = match &mut self.sealer {
-            Some(sealer) => sealer.seal(&piece),
-            None => piece,
-        };
-        self.store(piece).await
-    }
-
-    async fn store(&mut self, piece: Vec<u8>) -> Result<(), Error> {
-        self.hash.update(&piece);
-        self.bytes += piece.len() as u64;
-        let written = within(&self.path, self.writer.write(piece)).await;
-        self.or_nothing(written).await
-    }
-}
-
-// === impl Source ===
-
-impl Source {
-    /// The file's name.
-    pub fn name(&self) -> &str {
-        &self.name
-    }
-
-    /// The next bytes. At the end, an error unless they were those that were written.
-    pub async fn next(&mut self) -> Result<Option<Bytes>, Error> {
-        while !self.has_ended {
-            let mut stored = self.next_stored().await?;
-            if let Some((keys, path)) = self.undecided.take() {
-                stored = self.detect_sealing(stored, keys, path).await?;
-            }
-            self.has_ended = stored.is_none();
-            let opened = match (&mut self.opener, stored) {
-                (None, stored) => return Ok(stored),
-                (Some(opener), Some(stored)) => opener.open(&stored),
-                (opener, None) => opener.take().map_or(Ok(Vec::new()), Opener::finish),
-            };
-            let why = "it cannot be decrypted with the key that it was encrypted with";
-            let opened = opened.map_err(|_| Error::damaged(&self.name, why))?;
-            if !opened.is_empty() {
-                return Ok(Some(opened.into()));
-            }
-        }
-        Ok(None)
-    }
-
-    /// The whole content, which must not exceed `limit` bytes.
-    pub async fn all(mut self, limit: usize) -> Result<Vec<u8>, Error> {
-        let mut all = Vec::new();
-        while let Some(piece) = self.next().await? {
-            all.extend_from_slice(&piece);
-            if all.len() > limit {
-                return Err(Error::damaged(&self.name, "it exceeds the maximum size of such a file"));
-            }
-        }
-        Ok(all)
-    }
-
-    /// Reads enough to see whether the file is encrypted, and returns all that was read.
-    async fn detect_sealing(
-        &mut self,
-        first: Option<Bytes>,
-        keys: Keyring,
-        path: String,
-    ) -> Result<Option<Bytes>, Error> {
-        let Some(mut start) = first else { return Ok(None) };
-        while start.len() < seal::NAMED
-            && let Some(more) = self.next_stored().await?
-        {
-            start = [start, more].concat().into();
-        }
-        if let Some(key) = seal::key_name(&start) {
-            if !keys.has(&key) {
-                return Err(Error::NoKey(key));
-            }
-            self.opener = Some(Opener::new(keys, path));
-        }
-        Ok(Some(start))
-    }
-
-    async fn next_stored(&mut self) -> Result<Option<Bytes>, Error> {
-        loop {
-            if let Some(piece) = Iterator::next(&mut self.waiting) {
-                if self.expected.is_some() {
-                    self.hash.update(&piece);
-                }
-                return Ok(Some(piece));
-            }
-            let next = timeout(IDLE, self.stream.next()).await;
-            match next.map_err(|_| too_slow(&self.name))? {
-                Some(Ok(pieces)) => self.waiting = pieces,
-                Some(Err(why)) => return Err(unreadable(&self.name, &why)),
-                None => break,
-            }
-        }
-        if self.expected.take().is_some_and(|expected| expected != hex(&self.hash.clone().finalize())) {
-            return Err(Error::damaged(&self.name, "its SHA-256 does not match the manifest"));
-        }
-        Ok(None)
-    }
-}
-
-async fn within<T>(path: &str, work: impl Future<Output = opendal::Result<T>>) -> Result<T, Error> {
-    let done = timeout(IDLE, work).await.map_err(|_| too_slow(path))?;
-    done.map_err(|why| failed("write", path, &why))
 }
 
 fn too_slow(file: &str) -> Error {
@@ -522,14 +211,6 @@ fn too_slow(file: &str) -> Error {
 
 fn failed(doing: &'static str, file: &str, why: &opendal::Error) -> Error {
     Error::Store { doing, file: file.into(), why: cause(why) }
-}
-
-/// A file that the manifest names is part of the backup: without it there is none.
-fn unreadable(file: &str, why: &opendal::Error) -> Error {
-    match why.kind() {
-        ErrorKind::NotFound => Error::damaged(file, "it is missing"),
-        _ => failed("read", file, why),
-    }
 }
 
 #[cfg(test)]

@@ -21,7 +21,7 @@ pub fn all(facts: &Facts<'_>) -> Vec<Finding> {
         };
         Finding::new(severity, code, &problem.what, &problem.advice)
     };
-    let mut found: Vec<Finding> = facts.problems.iter().map(problem).collect();
+    let mut found: Vec<Finding> = predecessor(facts).into_iter().chain(facts.problems.iter().map(problem)).collect();
     found.extend(facts.members.iter().filter_map(|member| certificate(member, facts.now_ms)));
     found.extend(facts.audit.and_then(|status| archive(status, facts.now_ms)));
     found.extend(backups(facts));
@@ -33,6 +33,16 @@ pub fn outage(facts: &Facts<'_>) -> Option<Finding> {
     facts.problems.iter().any(|problem| problem.severity == "down").then(|| {
         let message = "the service has an outage: some checks return UNKNOWN, and some changes may fail";
         Finding::new(Critical, "cluster_down", message, "contact the operator of the service")
+    })
+}
+
+fn predecessor(facts: &Facts<'_>) -> Option<Finding> {
+    facts.backup.is_predecessor_unknown.then(|| {
+        let message = "this cluster is empty and cannot open its audit archive, so it cannot tell whether it replaces a lost \
+            cluster: the router is not ready, and rejects lists and settings";
+        let fix = "make audit.place readable and writable (see the router's log); or restore: dnc backup restore LOCATION --latest \
+            --with-keys";
+        Finding::new(Critical, "archive_unreachable", message, fix)
     })
 }
 
@@ -89,7 +99,15 @@ fn backups(facts: &Facts<'_>) -> Vec<Finding> {
     let mut found = Vec::new();
     let fix = "check that the routers can write to backup.place, and that every shard has a quorum";
     let problem = status.log_problem.as_ref().or(status.backup_problem.as_ref());
-    if let Some(lag_ms) = status.lag_ms(facts.now_ms).filter(|lag_ms| *lag_ms > MAX_BACKUP_LAG_MS) {
+    if let Some(damage) = &status.log_damage {
+        let what = damage.file.as_ref().map_or("lacks a file".into(), |file| format!("has a corrupt file, {file}"));
+        let message = format!(
+            "the backup's change log {what}: losing the cluster could lose changes since {}",
+            dnc_clock::time(damage.complete_through_ms)
+        );
+        let fix = "create a full backup in backup.place: dnc backup create LOCATION; then check that storage";
+        found.push(Finding::new(Critical, "backup_corrupt", message, fix));
+    } else if let Some(lag_ms) = status.lag_ms(facts.now_ms).filter(|lag_ms| *lag_ms > MAX_BACKUP_LAG_MS) {
         let why = problem.map(|why| format!(" ({why})")).unwrap_or_default();
         let message = match status.recovery_point_ms {
             Some(ms) => format!(

@@ -95,3 +95,27 @@ fn a_tenant_sees_only_its_own_findings_and_keys_need_their_permission() {
     catalog.apply(key(2, 90));
     assert!(codes(&facts(&catalog, &backup), Some(2), Role::Admin).is_empty(), "the key has a successor");
 }
+
+#[test]
+fn a_corrupt_change_log_is_critical_and_counts_as_lag() {
+    let log_damage =
+        Some(crate::backup::Damage { file: Some("a.changes".into()), complete_through_ms: NOW_MS - 90_000 });
+    let backup = BackupStatus { log_damage, ..backed_up(1_000) };
+    assert_eq!(codes(&facts(&loaded(), &backup), None, Role::Reader)[0], "critical backup_corrupt");
+    assert_eq!(backup.lag_ms(NOW_MS), Some(90_000));
+}
+
+#[test]
+fn a_fix_names_the_tenant_for_a_cluster_wide_key_only() {
+    let (catalog, backup) = (loaded(), backed_up(0));
+    let paused = v1::Webhook { name: "crm".into(), state: "paused".into(), ..Default::default() };
+    let webhooks = [(DEFAULT_TENANT_ID, paused.clone()), (TenantId(2), paused)];
+    let fixes = |tenant| -> Vec<String> {
+        let by = Principal { tenant, ..Principal::admin("tests") };
+        let found = list(&Facts { webhooks: &webhooks, ..facts(&catalog, &backup) }, &by).findings;
+        found.into_iter().filter(|it| it.code == "webhook_paused").map(|it| it.fix).collect()
+    };
+    let fix = "resume it: dnc webhook resume crm";
+    assert_eq!(fixes(None), [fix.to_owned(), format!("{fix} --tenant acme")]);
+    assert_eq!(fixes(Some(TenantId(2))), [fix]);
+}

@@ -95,8 +95,8 @@ fn being_restored(picture: &ClusterSnapshot) -> Option<Problem> {
     picture.catalog.restoring.as_ref()?;
     Some(Problem {
         severity: Severity::Down,
-        what: "a backup is being restored: until the restore finishes, no check returns CLEAR and other changes are \
-            rejected"
+        what: "a backup is being restored: until the restore finishes, no check returns CLEAR and only new opt-outs \
+            are accepted"
             .into(),
         advice: "wait for the restore; if it was interrupted, run the same command again: dnc backup restore".into(),
     })

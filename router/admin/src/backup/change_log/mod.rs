@@ -26,7 +26,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
-pub use self::replay::{Erasures, Replay, Target, entry_key};
+pub use self::replay::{Damage, Erasures, Replay, Target, entry_key};
 pub use self::writer::Writer;
 use super::catalog::Kept;
 use super::store::Store;

@@ -35,6 +35,15 @@ type EntryKey = (PhoneNumber, TenantId, Option<RegistryId>, RequestId);
 #[derive(Default)]
 pub struct Erasures(BTreeMap<EntryKey, (u64, Record)>);
 
+/// Changes that were written to the log, and cannot be read back.
+#[derive(Clone, Debug)]
+pub struct Damage {
+    /// The first corrupt segment; `None` if segments are missing.
+    pub file: Option<String>,
+    /// A restore is complete only up to this time, in milliseconds since 1970.
+    pub complete_through_ms: u64,
+}
+
 /// What the change log adds to a backup.
 pub struct Replay {
     log: ChangeLog,
@@ -208,16 +217,21 @@ impl Replay {
 
     /// Fails if a corrupt segment would lose changes that were made after a backup. Without the key, nothing can be checked.
     pub async fn verify(log: ChangeLog, backup: &Manifest, progress: &Progress) -> Result<(), Error> {
-        let Some(head) = log.head().await? else { return Ok(()) };
-        match Self::scan(log, backup, Target::Latest, progress).await {
-            Ok(Self { first_damaged: Some(file), complete_through_ms, .. })
-                if complete_through_ms < head.recovery_point_ms() =>
-            {
+        match Self::damage(log, backup, progress).await {
+            Ok(Some(Damage { file: Some(file), complete_through_ms })) => {
                 Err(Error::ChangeLogDamaged { file, complete_through: dnc_clock::time(complete_through_ms) })
             }
             Ok(_) | Err(Error::NoKey(_)) => Ok(()),
             Err(why) => Err(why),
         }
+    }
+
+    /// Why a restore from this backup would not reach as far as the head says, if that is so.
+    pub async fn damage(log: ChangeLog, backup: &Manifest, progress: &Progress) -> Result<Option<Damage>, Error> {
+        let Some(head) = log.head().await? else { return Ok(None) };
+        let Self { first_damaged: file, complete_through_ms, .. } =
+            Self::scan(log, backup, Target::Latest, progress).await?;
+        Ok((complete_through_ms < head.recovery_point_ms()).then_some(Damage { file, complete_through_ms }))
     }
 
     /// The entries to restore, by segment.

@@ -10,7 +10,9 @@ use axum::response::{IntoResponse, Response};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
-use super::super::manifest::Holds;
+use super::super::manifest::{File, Holds};
+use super::directory::{ABANDONED, WRITING};
+use super::sink::PART;
 use super::*;
 
 const BACKUP: &str = "20261121T155000Z-0123abcd";
