@@ -6,9 +6,10 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use dnc_core::number::PhoneNumber;
 use dnc_core::verdict::{Cause, Verdict};
-use dnc_tests::cluster::{Cluster, ClusterName};
+use dnc_tests::cluster::{Cluster, ClusterName, READY_LIMIT};
 use dnc_tests::grpc::verdict;
 use dnc_tests::numbers::Numbers;
+use dnc_tests::wait::until;
 
 /// How long a process may take to end when it is asked to.
 const END_LIMIT: Duration = Duration::from_secs(20);
@@ -79,6 +80,13 @@ async fn fill(cluster: &Cluster) -> Result<Known> {
         }
     }
     cluster.wait_settled().await?;
+    // A new cluster's last change of its own comes seconds after its feature level: it records the time, to detect clock jumps.
+    until(READY_LIMIT, "the first report of the clock", || async {
+        let (catalog, seen) = (cluster.catalog().await?, routers[1].registries().await?.revision);
+        let is_known = routers[0].registries().await?.revision == seen && catalog.revision == seen;
+        Ok((catalog.clock.seen_ms > 0 && is_known).then_some(()))
+    })
+    .await?;
     let registries = routers[1].registries().await?;
     let known = Known { numbers, suppressed, registries, name };
     compare(cluster, &known).await.context("before anything happened")?;
@@ -91,10 +99,7 @@ async fn compare(cluster: &Cluster, known: &Known) -> Result<()> {
     for index in 0..cluster.routers.len() {
         let router = cluster.router(index).await?;
         let registries = router.registries().await?;
-        // Background changes may raise the revision.
-        let is_kept =
-            registries.registries == known.registries.registries && registries.revision >= known.registries.revision;
-        ensure!(is_kept, "before: {:?}\nnow: {registries:?}", known.registries);
+        ensure!(registries == known.registries, "before: {:?}\nnow: {registries:?}", known.registries);
         for (expected, of) in [
             (Verdict::Listed, &numbers.listed),
             (Verdict::Clear, &numbers.clear),
