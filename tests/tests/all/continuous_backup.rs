@@ -10,6 +10,7 @@ use dnc_proto::v1;
 use dnc_tests::cluster::{Audited, BackedUp, Cluster, Loopback, READY_LIMIT, Size};
 use dnc_tests::grpc::{Upload, into_registry};
 use dnc_tests::numbers::{self, Numbers, list_file};
+use dnc_tests::process::Process;
 use dnc_tests::wait::until;
 use serde_json::Value;
 
@@ -88,7 +89,19 @@ async fn a_lost_cluster_clears_nobody_and_comes_back_with_every_change_since_its
     let before = told(&cluster, &numbers).await?;
     let settings = client(&cluster, "acme")?.get_tenant_settings().await?;
 
-    start_again(&mut cluster).await?;
+    // An archive that is not mounted yet looks like a new one.
+    let (archive, unmounted) = (cluster.folder().join("archive"), cluster.folder().join("unmounted"));
+    cluster.lose_all_data()?;
+    std::fs::rename(&archive, &unmounted)?;
+    cluster.processes().try_for_each(Process::run)?;
+    until(READY_LIMIT, "doctor to name the archive", || async {
+        Ok((cli(&cluster, &["doctor"]).await?.1["findings"][0]["code"] == "archive_unreachable").then_some(()))
+    })
+    .await?;
+    ensure!(cluster.routers[0].get("/readyz").await?.status == 503);
+    ensure!(cluster.import(&numbers.list_files()).await.is_err(), "the list job was accepted");
+    std::fs::rename(&unmounted, &archive)?;
+    cluster.wait_ready(READY_LIMIT).await?;
     let (code, status) = cli(&cluster, &["cluster", "status"]).await?;
     ensure!(code == 1 && status["problems"].to_string().contains("the audit archive belongs to"), "{status}");
     let (code, doctor) = cli(&cluster, &["doctor"]).await?;
@@ -168,6 +181,15 @@ async fn a_partial_restore_says_what_it_lacks_and_never_undoes_an_erasure_or_a_r
         .await?;
     cluster.wait_backed_up().await?;
     let (segments, lists) = (files(&cluster, "changes")?, files(&cluster, "blocks")?);
+    let intact = std::fs::read(&segments[before_late])?;
+    std::fs::write(&segments[before_late], b"damaged")?;
+    // A router reads the log back when it starts, and then twice a minute.
+    cluster.routers[0].restart(READY_LIMIT).await?;
+    until(READY_LIMIT, "doctor to find the corrupt file", || async {
+        Ok(cli(&cluster, &["doctor"]).await?.1.to_string().contains("backup_corrupt").then_some(()))
+    })
+    .await?;
+    std::fs::write(&segments[before_late], intact)?;
     let restore = async |cluster: &Cluster, arguments: &[&str]| {
         let done =
             succeed(dnc(cluster, &[&["restore", &place, "--cluster", source, "--with-keys"], arguments].concat()))
