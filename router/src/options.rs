@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use dnc_admin::backup::BackupOptions;
 use dnc_audit::AuditOptions;
 use dnc_events::EventOptions;
+use dnc_integrations::{IntegrationOptions, RespOptions, SipOptions};
 use dnc_lists::import::ImportOptions;
 use dnc_lists::schedule::BadSchedule;
 use dnc_remote::SyncOptions;
@@ -97,6 +98,12 @@ pub struct Options {
     pub audit: AuditOptions,
     /// Subscribers and webhooks.
     pub events: EventOptions,
+    /// The HTTP integrations, and what all integrations share.
+    pub integrations: IntegrationOptions,
+    /// The Redis protocol listener.
+    pub resp: RespOptions,
+    /// The SIP redirect server.
+    pub sip: SipOptions,
 }
 
 /// Where a page comes from, as browsers say it: scheme, host, and port unless it is the scheme's own.
@@ -220,6 +227,9 @@ impl Default for Options {
             backup: BackupOptions::default(),
             audit: AuditOptions::default(),
             events: EventOptions::default(),
+            integrations: IntegrationOptions::default(),
+            resp: RespOptions::default(),
+            sip: SipOptions::default(),
         }
     }
 }
@@ -250,9 +260,10 @@ impl Options {
             return Err(BadOptions::BadClusterId);
         }
         let import = &self.import;
-        let bounds: [(&'static str, u64, u64); 25] = [
+        let bounds: [(&'static str, u64, u64); 26] = [
             ("backup.keep", self.backup.keep.into(), 10_000),
             ("deadline_ms", self.deadline_ms, 60_000),
+            ("integrations.timeout_ms", self.integrations.timeout_ms, 60_000),
             ("hedge_ms", self.hedge_ms, 60_000),
             ("write_deadline_ms", self.write_deadline_ms, 60_000),
             ("max_bulk_grpc", self.max_bulk_grpc as u64, 100_000),

@@ -8,6 +8,7 @@ use std::time::Duration;
 use dnc_admin::backup::ContinuousBackup;
 use dnc_clock as clock;
 use dnc_cluster::{ClusterClient, SharedCluster, actor, can_answer};
+use dnc_integrations::{BadSipSettings, Integrations, RespServer, SipServer, Sockets};
 use dnc_keyring::Keyring;
 use dnc_keyring::secrets::{BadKey, Secrets};
 use dnc_lists::sync;
@@ -15,6 +16,7 @@ use dnc_meta_client::{CatalogCache, MetaClient, NotOne};
 use dnc_optouts::{rules, sweep};
 use dnc_read::route::{ReadPolicy, ShardClient, gossip};
 use dnc_tls::Tls;
+use futures::TryFutureExt;
 use futures::future::BoxFuture;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -27,10 +29,10 @@ use tracing::{info, warn};
 use crate::api::state::State;
 use crate::api::{grpc, rest};
 use crate::options::{BadOptions, Options};
-use crate::serve::{serve_grpc, serve_http};
+use crate::serve::{HttpApp, serve_grpc, serve_http};
 use crate::telemetry;
 use dnc_pipeline::jwt::{BadJwks, PublicKeys, Tokens};
-use dnc_pipeline::{BadAdminKey, read_key};
+use dnc_pipeline::{BadAdminKey, Mode, read_key};
 
 /// Time for what is under way to end when the router stops.
 const SHUTDOWN: Duration = Duration::from_secs(5);
@@ -47,7 +49,9 @@ pub struct Listeners {
     pub grpc: std::net::TcpListener,
     /// For REST, metrics and probes.
     pub http: std::net::TcpListener,
-    /// How both are secured, and the connections that the router opens.
+    /// For dialers and phone switches.
+    pub integrations: Sockets,
+    /// How they are secured, and the connections that the router opens.
     pub tls: Tls,
 }
 
@@ -69,6 +73,9 @@ pub enum Error {
     /// The settings of the audit log make no archive.
     #[error("failed to load the audit log settings")]
     Audit(#[from] dnc_audit::Error),
+    /// The SIP server cannot start.
+    #[error("invalid SIP settings")]
+    Sip(#[from] BadSipSettings),
     /// The folder for the files of imports cannot be made.
     #[error("failed to create the spool directory {}", .0.display())]
     Spool(PathBuf, #[source] io::Error),
@@ -123,6 +130,18 @@ async fn run_on(
     telemetry::initialize();
     let grpc_listener = listener(listeners.grpc).map_err(|why| Error::Listen("gRPC", why))?;
     let http_listener = listener(listeners.http).map_err(|why| Error::Listen("HTTP", why))?;
+    let tls_if = |is_wanted| if is_wanted { listeners.tls.clone() } else { Tls::clear() };
+    let (own_tls, resp_tls) = (tls_if(options.integrations.tls), tls_if(options.resp.tls));
+    let settings = dnc_integrations::Settings {
+        options: options.integrations.clone(),
+        resp: options.resp.clone(),
+        listeners: listeners.integrations.listeners(own_tls.is_on(), resp_tls.is_on()),
+        needs_key: options.authentication == Mode::Required,
+        max_packed: options.max_bulk_grpc,
+    };
+    let Sockets { http: own_listener, resp, sip, sip_tls } = listeners.integrations;
+    let own_listener = own_listener.map(listener).transpose().map_err(|why| Error::Listen("the integrations", why))?;
+    let sip = SipServer::load(&options.sip, sip, sip_tls, settings.needs_key)?;
 
     let serving = CancellationToken::new();
     let cache = CatalogCache::new();
@@ -175,11 +194,23 @@ async fn run_on(
         background.spawn(keys.follow(serving.clone()));
     }
     background.spawn(say_why_not(cache.clone(), ready.subscribe(), known_at, serving.clone()));
+    let integrations = Integrations::new(integration_services(&state, ready.subscribe()), settings);
     background.spawn(tell_ready(cache, state.audit.clone(), looked, ready, health, serving.clone()));
 
     servers.spawn(serve_grpc(grpc_listener, tls.clone(), services, state.clone(), serving.clone()));
-    let app = rest::router(state.clone(), metrics);
+    let app = HttpApp { rest: Some(rest::router(state.clone(), metrics)), integrations: Some(integrations.clone()) };
     servers.spawn(serve_http(http_listener, tls, app, state.pipeline.clone(), head, age, serving.clone()));
+    if let Some(listener) = own_listener {
+        let app = HttpApp { rest: None, integrations: Some(integrations.clone()) };
+        servers.spawn(serve_http(listener, own_tls, app, state.pipeline.clone(), head, age, serving.clone()));
+    }
+    if let Some(listener) = resp {
+        let served = RespServer::run(integrations.clone(), listener, resp_tls);
+        servers.spawn(served.map_err(|why| Error::Listen("the Redis protocol", why)));
+    }
+    if let Some(sip) = sip {
+        servers.spawn(sip.run(integrations).map_err(|why| Error::Listen("SIP", why)));
+    }
 
     let failed = tokio::select! {
         () = stop.cancelled() => None,
@@ -226,6 +257,16 @@ async fn run_on(
         Some(Ok(outcome)) => outcome,
         Some(Err(why)) => Err(Error::Serve("requests", why.into())),
         None => Ok(()),
+    }
+}
+
+fn integration_services(state: &State, ready: watch::Receiver<bool>) -> dnc_integrations::Services {
+    dnc_integrations::Services {
+        pipeline: state.pipeline.clone(),
+        suppressions: state.suppressions.clone(),
+        cluster: state.cluster.clone(),
+        stop: state.stop.clone(),
+        ready,
     }
 }
 

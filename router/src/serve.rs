@@ -7,7 +7,10 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
-use axum::http::{HeaderValue, header};
+use axum::extract::Request;
+use axum::http::{HeaderValue, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use dnc_integrations::{HttpPort, Integrations};
 use dnc_meta_client::CoalescedWrites;
 use dnc_pipeline::{ConnectionSlot, Peer, Pipeline, Ticket};
 use dnc_shortcut::call::Method;
@@ -49,6 +52,15 @@ const GRACE: Duration = Duration::from_secs(5);
 pub struct Connection {
     socket: dnc_tls::Connection,
     slot: Arc<ConnectionSlot>,
+}
+
+/// What an HTTP port serves.
+#[derive(Clone)]
+pub struct HttpApp {
+    /// The REST API and the console, unless this is the integrations' own port.
+    pub rest: Option<App>,
+    /// The integrations, which decide which of their paths a port has.
+    pub integrations: Option<Integrations>,
 }
 
 /// Where connections come from, and how they are secured.
@@ -113,7 +125,7 @@ pub async fn serve_grpc(
 pub async fn serve_http(
     listener: TcpListener,
     tls: Tls,
-    app: App,
+    app: HttpApp,
     pipeline: Pipeline,
     head: Duration,
     age: Duration,
@@ -251,6 +263,24 @@ async fn accept(listener: &TcpListener, pipeline: &Pipeline) -> (TcpStream, Conn
     }
 }
 
+// === impl HttpApp ===
+
+impl HttpApp {
+    async fn respond(&self, peer: &Arc<Peer>, request: Request) -> Response {
+        let port = if self.rest.is_some() { HttpPort::Rest } else { HttpPort::Own };
+        if let Some(integrations) = &self.integrations
+            && let Some(route) = integrations.route(port, request.uri().path())
+        {
+            // Boxed, so that REST requests do not pay for the size of this future.
+            return Box::pin(integrations.respond(route, peer, request)).await;
+        }
+        match &self.rest {
+            Some(rest) => rest.respond(peer, request).await,
+            None => (StatusCode::NOT_FOUND, "ERROR: no integration has this path").into_response(),
+        }
+    }
+}
+
 // === impl Connection ===
 
 impl Connection {
@@ -319,7 +349,7 @@ mod tests {
         let options = Options { max_connections: 1, ..Options::default() };
         let state = State::new(Fake::founded().into(), Arc::new(options), CancellationToken::new());
         let (pipeline, app) = (state.pipeline.clone(), crate::api::rest::router(state, Arc::new(String::new)));
-        let stop = CancellationToken::new();
+        let (app, stop) = (HttpApp { rest: Some(app), integrations: None }, CancellationToken::new());
         let served = tokio::spawn(serve_http(listener, Tls::clear(), app, pipeline, head, age, stop.clone()));
         (address, stop, served)
     }

@@ -6,6 +6,8 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
+use dnc_integrations::Listeners;
+
 use crate::connection::USUAL_ROUTER;
 
 /// Where it is. The lines that begin with `gRPC` and `HTTP` are for scripts too: they do not change.
@@ -18,6 +20,13 @@ ready: three meta voters, three nodes and a router, data in {folder}
   gRPC  http://{grpc}
   HTTP  http://{http}   (the console for a browser; also /metrics, /healthz, /readyz)"
     )
+}
+
+/// A further line for each listener of the integrations that is on.
+pub fn integrations(Listeners { http, resp, sip, sip_tls }: Listeners) -> String {
+    let all =
+        [("Integrations  http://", http), ("Redis  redis://", resp), ("SIP  sip:", sip), ("SIP TLS  sips:", sip_tls)];
+    all.into_iter().filter_map(|(label, listener)| Some(format!("\n  {label}{}", listener?.address))).collect()
 }
 
 /// Whether what is printed goes to systemd's journal.

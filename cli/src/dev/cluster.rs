@@ -49,6 +49,18 @@ impl Cluster {
         metrics: Metrics,
         stop: &CancellationToken,
     ) -> Result<Self> {
+        let listeners = dnc_router::Listeners { grpc, http, integrations: Default::default(), tls: Tls::clear() };
+        Self::start_on(folder, router, listeners, metrics, stop)
+    }
+
+    /// The same with all of the router's listeners.
+    pub fn start_on(
+        folder: &Path,
+        router: dnc_router::Options,
+        listeners: dnc_router::Listeners,
+        metrics: Metrics,
+        stop: &CancellationToken,
+    ) -> Result<Self> {
         let mut cluster = Self {
             parts: JoinSet::new(),
             ready: Vec::new(),
@@ -107,7 +119,6 @@ impl Cluster {
             },
             ..router
         };
-        let listeners = dnc_router::Listeners { grpc, http, tls: Tls::clear() };
         let (stop, then_the_others) = (stop.clone(), cluster.after_router.clone().drop_guard());
         cluster.part("router".into(), |ready, _| async move {
             let _then_the_others = then_the_others;

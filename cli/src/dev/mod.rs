@@ -17,14 +17,14 @@ use dnc_admin::backup::BackupOptions;
 use dnc_data_dir::Owner;
 use dnc_meta::owner;
 use dnc_router::AuditOptions;
+use dnc_tls::Tls;
 use tracing::warn;
 
 pub use self::cluster::Cluster;
 use crate::config::Setting;
 use crate::connection::contexts::Contexts;
 use crate::folder::Folder;
-use crate::roles::exposure;
-use crate::roles::serve;
+use crate::roles::{exposure, integrations, serve};
 use crate::telemetry::{self, LogFormat};
 use crate::{listen, output, recorder, shutdown};
 
@@ -43,6 +43,8 @@ pub struct Flags {
     /// Listen address for REST, the web console and metrics.
     #[arg(long, value_name = "ADDRESS", env = "DNC_HTTP_LISTEN", default_value = "127.0.0.1:7480")]
     http_listen: String,
+    #[command(flatten)]
+    integrations: integrations::Flags,
     /// Log format. By default, only warnings and errors are logged; set DNC_LOG to change that.
     #[arg(long, value_enum, env = "DNC_LOG_FORMAT", default_value_t = LogFormat::Text)]
     log_format: LogFormat,
@@ -79,6 +81,8 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
     let history = exposure::History::of(&flags.data_dir, has_data);
     let goes_on = async { history.may_have_run_open() };
     let exposed = exposure::check(&ports, &["TLS", "authentication"], flags.insecure, goes_on).await?;
+    let (addresses, router) = integrations::for_dev(&flags.integrations)?;
+    let (integrations, warnings) = addresses.bind(&router, false, flags.insecure).await?;
     history.note(exposed.is_some(), false)?;
     let telemetry = telemetry::start(telemetry::Options {
         format: flags.log_format,
@@ -89,12 +93,13 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
     })?;
     let metrics = recorder::install("dev", &flags.data_dir)?;
     let stop = shutdown::on_signals()?;
-    if let Some(exposed) = exposed {
+    for exposed in exposed.into_iter().chain(warnings) {
         warn!("{exposed}");
     }
     let go_elsewhere = ["DNC_ROUTER", "DNC_CONTEXT"].iter().any(|name| std::env::var_os(name).is_some())
         || Contexts::read().map_or(true, |saved| saved.current.is_some());
     let mut banner = banner::addresses(&flags.data_dir, grpc.address, http.address);
+    banner += &banner::integrations(integrations.listeners(false, false));
     if !banner::goes_to_journal() {
         banner = format!("{banner}\n\n{}", banner::example(grpc.address, http.address, go_elsewhere));
     }
@@ -113,9 +118,11 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
             audit,
             backup: BackupOptions { place, key_file, ..BackupOptions::default() },
             expected_cluster_id: flags.expected_cluster_id.unwrap_or_default(),
-            ..dnc_router::Options::default()
+            ..router
         };
-        let mut cluster = Cluster::start(&flags.data_dir, router, grpc.listener, http.listener, metrics, &stop)?;
+        let listeners =
+            dnc_router::Listeners { grpc: grpc.listener, http: http.listener, integrations, tls: Tls::clear() };
+        let mut cluster = Cluster::start_on(&flags.data_dir, router, listeners, metrics, &stop)?;
         match cluster.ready(READY_LIMIT).await {
             Ok(true) => output::line(banner)?,
             Ok(false) => {}

@@ -4,6 +4,7 @@
 //! the work; so what is missing, taken or unwritable is said before anything runs.
 
 pub mod exposure;
+pub mod integrations;
 pub mod meta;
 pub mod node;
 #[cfg(test)]

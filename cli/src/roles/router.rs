@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tracing::{info, warn};
 
-use super::exposure;
 use super::{Common, beside, require, serve, tls};
+use super::{exposure, integrations};
 use crate::config::{self, Setting};
 use crate::telemetry::{self, LogFormat};
 use crate::{admin, listen, recorder, shutdown};
@@ -34,6 +34,9 @@ pub struct Flags {
     /// unauthenticated.
     #[arg(long, value_name = "ADDRESS")]
     metrics_listen: Option<String>,
+    #[command(flatten)]
+    #[serde(flatten)]
+    integrations: integrations::Flags,
     /// Service addresses of the meta voters.
     #[arg(long, value_name = "ADDRESSES", value_delimiter = ',')]
     meta: Option<Vec<String>>,
@@ -51,6 +54,8 @@ pub(super) struct Process {
     grpc_listen: String,
     http_listen: String,
     metrics_listen: String,
+    #[serde(flatten)]
+    integrations: integrations::Addresses,
     log_format: LogFormat,
     otlp_endpoint: String,
     insecure: bool,
@@ -92,6 +97,7 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
     let ports = [(Setting("grpc_listen"), &grpc), (Setting("http_listen"), &http)];
     let goes_on = async { identity.takes_clear() && owner::is_open(&options.meta).await };
     let exposed = exposure::check(&ports, &lacks, process.insecure, goes_on).await?;
+    let (integrations, warnings) = process.integrations.bind(&options, identity.is_secured(), process.insecure).await?;
     let telemetry = telemetry::start(telemetry::Options {
         format: process.log_format,
         filter: telemetry::SERVER,
@@ -101,7 +107,7 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
     })?;
     let metrics = recorder::install("router", &options.spool_dir)?;
     let stop = shutdown::on_signals()?;
-    if let Some(exposed) = exposed {
+    for exposed in exposed.into_iter().chain(warnings) {
         warn!("{exposed}");
     }
     if options.authentication == AuthenticationMode::Observed {
@@ -112,7 +118,7 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
     let (ready, is_ready) = watch::channel(false);
     let router = async {
         let Some(tls) = stop.run_until_cancelled(identity.settle()).await else { return Ok(()) };
-        let listeners = dnc_router::Listeners { grpc: grpc.listener, http: http.listener, tls };
+        let listeners = dnc_router::Listeners { grpc: grpc.listener, http: http.listener, integrations, tls };
         Ok(dnc_router::run(options, listeners, metrics.clone(), ready, stop.clone()).await?)
     };
     let Some(probed) = probed else { return Ok(serve(telemetry, &stop, router).await) };
@@ -126,6 +132,7 @@ impl Default for Process {
             grpc_listen: "127.0.0.1:7400".into(),
             http_listen: "127.0.0.1:7480".into(),
             metrics_listen: String::new(),
+            integrations: integrations::Addresses::default(),
             log_format: LogFormat::Json,
             otlp_endpoint: String::new(),
             insecure: false,

@@ -20,6 +20,18 @@ pub enum Api {
     Stream,
     /// REST.
     Rest,
+    /// The DNCScrub-compatible endpoints.
+    DncScrub,
+    /// VICIdial's Dispo Call URL.
+    Vicidial,
+    /// The one-word check for phone switches.
+    Switch,
+    /// External authorization for proxies.
+    Authz,
+    /// The SIP redirect server.
+    Sip,
+    /// The Redis protocol.
+    Resp,
 }
 
 /// The headers of a request, in any API. Byte fields are exactly as the client sent them.
@@ -144,6 +156,12 @@ impl Api {
             Api::Grpc => "grpc",
             Api::Stream => "stream",
             Api::Rest => "rest",
+            Api::DncScrub => "dncscrub",
+            Api::Vicidial => "vicidial",
+            Api::Switch => "switch",
+            Api::Authz => "authz",
+            Api::Sip => "sip",
+            Api::Resp => "resp",
         }
     }
 }

@@ -87,12 +87,15 @@ pub(crate) fn unauthorized(why: &'static str, is_enforced: bool) {
 
 /// Counters that alerts look at begin at nothing: of one that begins with its first event, no growth would be seen.
 pub fn initialize() {
-    for api in [Api::Grpc, Api::Stream, Api::Rest] {
-        for (verdict, _) in Tally::default().by_verdict() {
-            counter!("dnc_checks_total", "verdict" => verdict, "api" => api.as_str()).absolute(0);
-        }
-    }
+    [Api::Grpc, Api::Stream, Api::Rest].into_iter().for_each(initialize_api);
     for what in ["request", "share", "memory", "connection", "anonymous"] {
         counter!("dnc_router_refused_total", "what" => what).absolute(0);
+    }
+}
+
+/// The same for the checks of one API.
+pub fn initialize_api(api: Api) {
+    for (verdict, _) in Tally::default().by_verdict() {
+        counter!("dnc_checks_total", "verdict" => verdict, "api" => api.as_str()).increment(0);
     }
 }

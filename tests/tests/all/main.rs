@@ -1,5 +1,6 @@
 //! Clusters of real processes. All tests are one program, for each more takes its time to link; they run one at a time.
 
+mod adapters;
 mod api;
 mod audit;
 mod authentication;

@@ -1,0 +1,65 @@
+//! VICIdial's Dispo Call URL: an opt-out by GET, when an agent sets a do-not-call status.
+//!
+//! VICIdial can append fields of its own, so unknown parameters are ignored.
+
+use axum::body::Body;
+use axum::response::{IntoResponse, Response};
+use dnc_optouts::suppress::Addition;
+use dnc_pipeline::Rejection;
+
+use super::exchange::Exchange;
+use super::params::Params;
+use super::switch::called_number;
+use crate::admission::shortened;
+use crate::refusal::Refusal;
+
+const SOURCE: &str = "VICIdial";
+/// The start of a field that VICIdial did not replace.
+const PLACEHOLDER: &str = "--A--";
+
+pub async fn respond(exchange: &mut Exchange<'_>, body: Body) -> Response {
+    opt_out(exchange, body).await.map_or_else(|refusal| exchange.error(refusal), IntoResponse::into_response)
+}
+
+async fn opt_out(exchange: &mut Exchange<'_>, body: Body) -> Result<&'static str, Refusal> {
+    exchange.reject_web_pages()?;
+    exchange.read_form(body).await?;
+    let ticket = exchange.integrations.admit_opt_outs(exchange.client(), 1).await?;
+    let (ticket, params) = (exchange.admitted(ticket), &exchange.params);
+    // A wrong tenant shows up in the first test call, whatever its status.
+    ticket.tenant().map_err(Rejection::from)?;
+    let status = params.first(&["dispo", "status"]);
+    if status.is_some_and(|status| status.contains(PLACEHOLDER)) {
+        return Err(Refusal::invalid("the status was not filled in; start the URL with VAR and use --A--dispo--B--"));
+    }
+    if status.is_some_and(|status| !is_opt_out(status, params.text("statuses"))) {
+        return Ok("IGNORED");
+    }
+    let number = called_number(&with_country(params), params.text("prefix"))?;
+    let field = |names| params.first(names).filter(|value| !value.contains(PLACEHOLDER) && !value.trim().is_empty());
+    let metadata = [("status", status), ("lead", field(&["lead", "lead_id"])), ("campaign", field(&["campaign"]))];
+    let details = Addition {
+        reason: "do-not-call request".into(),
+        added_by: shortened(field(&["agent", "user"]).unwrap_or(SOURCE)),
+        source: SOURCE.into(),
+        metadata: metadata.into_iter().filter_map(|(name, value)| Some((name.into(), shortened(value?)))).collect(),
+        ..Addition::default()
+    };
+    let added = exchange.integrations.opt_out(ticket, vec![number], details).await?;
+    Ok(if added == 0 { "EXISTS" } else { "ADDED" })
+}
+
+/// VICIdial calls the URL after every call, so most statuses are not opt-outs.
+fn is_opt_out(status: &str, others: &str) -> bool {
+    status.to_ascii_uppercase().contains("DNC")
+        || others.split(',').any(|other| other.trim().eq_ignore_ascii_case(status.trim()))
+}
+
+/// VICIdial keeps the country code apart from the national number.
+fn with_country(params: &Params) -> String {
+    let number = params.first(&["number", "phone_number"]).unwrap_or_default();
+    match params.text("phone_code").trim().trim_start_matches('+').parse::<u16>() {
+        Ok(code @ 2..) if !number.starts_with('+') => format!("+{code}{number}"),
+        _ => number.to_owned(),
+    }
+}

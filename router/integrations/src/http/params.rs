@@ -1,0 +1,109 @@
+//! The parameters of a request, from its query and from a URL-encoded, multipart or JSON body.
+
+use std::convert::Infallible;
+
+use percent_encoding::percent_decode;
+use serde_json::{Map, Value};
+
+use crate::refusal::Refusal;
+
+/// VICIdial can append about 100 of its own.
+const MAX_PARAMS: usize = 1_000;
+/// Bounds on a JSON body, checked before parsing, because a parsed value is far larger than its text.
+const MAX_JSON_COMMAS: usize = 101_000;
+const MAX_JSON_NESTS: usize = 64;
+/// In these, an unescaped leading `+` is a plus sign. As a space, it would make some foreign numbers North American.
+const NUMBER_NAMES: [&str; 2] = ["number", "phone_number"];
+
+/// Names in lowercase with their values, in the order of the request.
+#[derive(Default)]
+pub struct Params(Vec<(String, String)>);
+
+impl Params {
+    /// The first value that is not empty, trying each name in turn.
+    pub fn first(&self, names: &[&str]) -> Option<&str> {
+        let find = |name: &&str| self.0.iter().find(|(own, value)| own == name && !value.is_empty());
+        names.iter().find_map(find).map(|(_, value)| value.as_str())
+    }
+
+    /// The value of a parameter, even if it is empty.
+    pub fn get(&self, name: &str) -> Option<&str> {
+        self.0.iter().find(|(own, _)| own == name).map(|(_, value)| value.as_str())
+    }
+
+    /// The value of a parameter, or an empty string.
+    pub fn text(&self, name: &str) -> &str {
+        self.first(&[name]).unwrap_or_default()
+    }
+
+    /// Removes all values of a parameter, and joins them with commas.
+    pub fn take_list(&mut self, name: &str) -> String {
+        let values = self.0.extract_if(.., |(own, _)| own == name).map(|(_, value)| value);
+        values.reduce(|list, value| list + "," + &value).unwrap_or_default()
+    }
+
+    /// Whether each parameter has one of these names, and appears only once.
+    pub fn are_among(&self, names: &[&str]) -> bool {
+        names.iter().filter(|name| self.0.iter().any(|(own, _)| own == *name)).count() == self.0.len()
+    }
+
+    pub fn add_form(&mut self, form: &[u8]) -> Result<(), Refusal> {
+        for pair in form.split(|byte| *byte == b'&') {
+            let Some((name, value)) = form_urlencoded::parse(pair).next() else { continue };
+            let raw = pair.splitn(2, |byte| *byte == b'=').nth(1).unwrap_or_default();
+            let value = match name.to_ascii_lowercase().as_str() {
+                "prefix" => percent_decode(raw).decode_utf8_lossy().into_owned(),
+                name if NUMBER_NAMES.contains(&name) && raw.starts_with(b"+") => value.replacen(' ', "+", 1),
+                _ => value.into_owned(),
+            };
+            self.add(&name, value)?;
+        }
+        Ok(())
+    }
+
+    pub async fn add_body(&mut self, content_type: &str, body: Vec<u8>) -> Result<(), Refusal> {
+        match multer::parse_boundary(content_type) {
+            Ok(boundary) => self.add_multipart(boundary, body).await,
+            // Clients often send JSON without saying so.
+            Err(_) if body.trim_ascii_start().starts_with(b"{") => self.add_json(&body),
+            Err(_) => self.add_form(body.trim_ascii_end()),
+        }
+    }
+
+    async fn add_multipart(&mut self, boundary: String, body: Vec<u8>) -> Result<(), Refusal> {
+        let malformed = |_| Refusal::invalid("the multipart body is malformed");
+        let mut form = multer::Multipart::new(futures::stream::iter([Ok::<_, Infallible>(body)]), boundary);
+        while let Some(field) = form.next_field().await.map_err(malformed)? {
+            let name = field.name().unwrap_or_default().to_owned();
+            self.add(&name, String::from_utf8_lossy(&field.bytes().await.map_err(malformed)?).into_owned())?;
+        }
+        Ok(())
+    }
+
+    fn add_json(&mut self, body: &[u8]) -> Result<(), Refusal> {
+        let count = |marks: &[u8]| body.iter().filter(|byte| marks.contains(byte)).count();
+        if count(b",") > MAX_JSON_COMMAS || count(b"{[") > MAX_JSON_NESTS {
+            return Err(Refusal::invalid("the JSON body has too many values; split the request"));
+        }
+        let fields: Map<String, Value> =
+            serde_json::from_slice(body).map_err(|_| Refusal::invalid("the body is not a valid JSON object"))?;
+        fields.into_iter().try_for_each(|(name, value)| self.add(&name, text_of(value)))
+    }
+
+    fn add(&mut self, name: &str, value: String) -> Result<(), Refusal> {
+        if self.0.len() == MAX_PARAMS {
+            return Err(Refusal::invalid(format!("a request can have at most {MAX_PARAMS} parameters")));
+        }
+        self.0.push((name.to_ascii_lowercase(), value));
+        Ok(())
+    }
+}
+
+fn text_of(value: Value) -> String {
+    match value {
+        Value::Null => String::new(),
+        Value::String(text) => text,
+        Value::Array(items) => items.into_iter().map(text_of).collect::<Vec<_>>().join(","),
+        other => other.to_string(),
+    }
+}

@@ -1,0 +1,203 @@
+//! The rows of a DNCScrub response, in CSV and JSON.
+//!
+//! VICIdial stores a CSV row in an unescaped SQL string of 255 bytes, and stops at the first row whose number it does not expect. So
+//! a row has no quotes, repeats the number as it was sent, and has only characters that are safe there.
+
+use std::borrow::Cow;
+use std::sync::LazyLock;
+
+use dnc_core::area::Area;
+use dnc_core::number::PhoneNumber;
+use dnc_core::place::Place;
+use dnc_core::verdict::{Judgement, Reason, Verdict};
+
+use crate::refusal::Refusal;
+
+/// The fields of version 5. Earlier versions have the first 14.
+const FIELDS: [&str; 17] = [
+    "Phone",
+    "ResultCode",
+    "Reserved",
+    "Reason",
+    "RegionAbbrev",
+    "Country",
+    "Locale",
+    "CarrierInfo",
+    "NewReassignedAreaCode",
+    "TZCode",
+    "CallingWindow",
+    "UTCOffset",
+    "DoNotCallToday",
+    "CallingTimeRestrictions",
+    "EBRType",
+    "IsWirelessOrVoIP",
+    "LineType",
+];
+const OLD_COLUMNS: usize = 14;
+/// Three fields of this size and the others fit in 255 bytes.
+const MAX_CSV_FIELD: usize = 68;
+
+/// The encoding of a response.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Format {
+    /// CSV with this many columns, and no header.
+    Csv(usize),
+    Json,
+}
+
+/// One entry of `phoneList`: a number, and optionally `|` and the client's ID for it.
+#[derive(Clone, Copy)]
+pub struct Entry<'a> {
+    pub phone: &'a str,
+    id: &'a str,
+}
+
+/// What a row reports.
+#[derive(Clone, Copy)]
+pub enum Finding<'a> {
+    Checked(PhoneNumber, &'a Judgement),
+    Invalid,
+    Refused(&'a Refusal),
+}
+
+/// The entries of a `phoneList`. An empty one in the middle keeps its place, so that rows and leads stay aligned.
+pub fn entries(list: &str) -> impl Iterator<Item = Entry<'_>> + Clone {
+    list.split_terminator(',').map(|entry| {
+        let entry = entry.trim_matches(['\r', '\n']);
+        let (phone, id) = entry.split_once('|').unwrap_or((entry, ""));
+        Entry { phone, id }
+    })
+}
+
+impl Format {
+    /// The format that the parameters `output` and `version` select.
+    pub fn new(output: &str, version: &str) -> Self {
+        match version.trim().parse::<u32>() {
+            _ if output.trim().eq_ignore_ascii_case("json") => Self::Json,
+            Ok(5..) => Self::Csv(FIELDS.len()),
+            _ => Self::Csv(OLD_COLUMNS),
+        }
+    }
+
+    pub fn content_type(self) -> &'static str {
+        if self == Self::Json { "application/json" } else { "text/csv" }
+    }
+
+    /// Appends a row. In JSON, that is an object without a separator.
+    pub fn write(self, entry: Entry<'_>, finding: Finding<'_>, out: &mut Vec<u8>) {
+        let location = if let Finding::Checked(number, _) = finding { location(number.area()) } else { "" };
+        let (country, region) = location.split_once('-').unwrap_or((location, ""));
+        let (code, reason) = code_and_reason(finding, country, region);
+        let values = [entry.phone, code, entry.id, &reason, region, country].into_iter().chain(std::iter::repeat(""));
+        match self {
+            Self::Csv(columns) => {
+                for (column, value) in values.take(columns).enumerate() {
+                    out.extend(value.bytes().take(MAX_CSV_FIELD).map(safe));
+                    out.push(if column + 1 < columns { b',' } else { b'\n' });
+                }
+            }
+            Self::Json => {
+                for (column, (name, value)) in FIELDS.into_iter().zip(values).enumerate() {
+                    for part in [if column == 0 { "{\"" } else { ",\"" }, name, "\":"] {
+                        out.extend_from_slice(part.as_bytes());
+                    }
+                    serde_json::to_writer(&mut *out, value).expect("a string is JSON");
+                }
+                out.push(b'}');
+            }
+        }
+    }
+}
+
+fn safe(byte: u8) -> u8 {
+    if byte.is_ascii_alphanumeric() || b" ();:._/-+".contains(&byte) { byte } else { b'_' }
+}
+
+/// VICIdial's inbound filter looks for `National (USA)`, `Litigator` and `not a valid number` in the text.
+fn code_and_reason(finding: Finding<'_>, country: &str, region: &str) -> (&'static str, Cow<'static, str>) {
+    let judgement = match finding {
+        Finding::Checked(_, judgement) => judgement,
+        Finding::Invalid => return ("I", "not a valid number".into()),
+        Finding::Refused(refusal) => return ("B", format!("Error: {}", refusal.message).into()),
+    };
+    let has = |reason| judgement.reasons.contains(&reason);
+    let own = [Reason::ConsumerOptOut, Reason::InternalSuppression, Reason::MatchedSuppressionRule];
+    match judgement.verdict {
+        Verdict::Clear if judgement.exemption.is_some() => ("O", "Exempt".into()),
+        Verdict::Clear => ("C", ";;;".into()),
+        Verdict::Unknown(cause) => ("B", format!("Unknown: {}", cause.as_str()).into()),
+        Verdict::Listed if own.into_iter().any(has) => ("P", "Internal DNC".into()),
+        Verdict::Listed if has(Reason::LitigationList) => ("D", "Litigator".into()),
+        // Also for a wireless list: the vendor's `W` means that the number may be dialed by hand.
+        Verdict::Listed => {
+            let part = |reason, name: &str, place: &str| match (has(reason), place) {
+                (false, _) => String::new(),
+                (true, "") => name.into(),
+                (true, place) => format!("{name} ({place})"),
+            };
+            let parts = [
+                part(Reason::FederalDncRegistry, "National", if country == "US" { "USA" } else { country }),
+                part(Reason::StateDncRegistry, "State", region),
+                part(Reason::PartnerList, "Partner list", ""),
+                part(Reason::WirelessList, "W", ""),
+            ];
+            ("D", parts.join(";").into())
+        }
+    }
+}
+
+/// The ISO 3166 code of an area code's state, or else of its country; empty if that is not known.
+fn location(area: Area) -> &'static str {
+    static LOCATIONS: LazyLock<Vec<String>> = LazyLock::new(|| {
+        let codes = || ('A'..='Z').flat_map(|first| ('A'..='Z').map(move |second| format!("{first}{second}")));
+        let countries = codes().filter_map(|code| code.parse::<Place>().ok());
+        let mut locations = vec![String::new(); usize::from(Area::END)];
+        for place in countries.chain(codes().filter_map(|code| Place::state(&code))) {
+            place.areas().for_each(|area| locations[usize::from(area.to_u16())] = place.to_string());
+        }
+        locations
+    });
+    &LOCATIONS[usize::from(area.to_u16())]
+}
+
+#[cfg(test)]
+mod tests {
+    use dnc_cluster::testing::{clear, listed, number};
+    use dnc_core::exemption::Ground;
+    use dnc_core::ids::RequestId;
+
+    use super::*;
+
+    fn row(entry: &str, finding: Finding<'_>) -> String {
+        let mut out = Vec::new();
+        Format::new("", "5").write(entries(entry).next().unwrap(), finding, &mut out);
+        String::from_utf8(out).unwrap()
+    }
+
+    #[test]
+    fn each_kind_of_listing_has_a_code_that_vicidial_blocks() {
+        let start = |judgement: Judgement| {
+            row("2015550100", Finding::Checked(number("2015550100"), &judgement))[11..].replace(",,,,,,,,,,,\n", "")
+        };
+        let listed_by = |reasons: &[Reason]| start(Judgement { reasons: reasons.to_vec(), ..listed("x") });
+        assert_eq!(listed_by(&[Reason::ConsumerOptOut, Reason::LitigationList]), "P,,Internal DNC,NJ,US");
+        assert_eq!(listed_by(&[Reason::LitigationList, Reason::FederalDncRegistry]), "D,,Litigator,NJ,US");
+        assert_eq!(
+            listed_by(&[Reason::StateDncRegistry, Reason::FederalDncRegistry]),
+            "D,,National (USA);State (NJ);;,NJ,US"
+        );
+        assert_eq!(listed_by(&[Reason::WirelessList]), "D,,;;;W,NJ,US");
+        assert_eq!(
+            start(Judgement { exemption: Some((RequestId(1), Ground::Consent)), ..clear("x") }),
+            "O,,Exempt,NJ,US"
+        );
+    }
+
+    #[test]
+    fn a_row_fits_vicidials_unescaped_column_whatever_was_sent() {
+        let long = "O'Neil \"\\é\n".repeat(40);
+        let row = row(&format!("{long}|{long}"), Finding::Refused(&Refusal::invalid(format!("a,{long}"))));
+        assert!(row.len() <= 255 && row.matches(',').count() == 16, "{row}");
+        assert!(row.trim_end().bytes().all(|byte| byte == b',' || (safe(byte) == byte && byte.is_ascii())), "{row}");
+    }
+}

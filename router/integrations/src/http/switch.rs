@@ -1,0 +1,63 @@
+//! One GET that returns one word, for the dial plans of Asterisk, FreeSWITCH, Kamailio and OpenSIPS.
+
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+use dnc_core::number::PhoneNumber;
+use dnc_pipeline::CallDetails;
+use dnc_wire::Outcome;
+use dnc_wire::dialed::{self, DialPrefix};
+use percent_encoding::percent_decode_str;
+
+use super::exchange::Exchange;
+use crate::admission::shortened;
+use crate::refusal::Refusal;
+
+pub const PATH: &str = "/switch/check";
+const PARAMS: &[&str] = &["number", "key", "tenant", "prefix", "brand", "campaign", "call_id", "checked_by"];
+
+pub async fn respond(exchange: &mut Exchange<'_>) -> Response {
+    let (status, outcome) = match check(exchange).await {
+        Ok(outcome) => (StatusCode::OK, outcome),
+        Err(refusal) => {
+            let status = exchange.refuse(&refusal);
+            (if refusal.outcome == Outcome::Error { status } else { StatusCode::OK }, refusal.outcome)
+        }
+    };
+    (status, outcome.as_str()).into_response()
+}
+
+async fn check(exchange: &mut Exchange<'_>) -> Result<Outcome, Refusal> {
+    exchange.read_query()?;
+    // A misspelled `tenant` would check against another tenant's opt-outs.
+    if !exchange.params.are_among(PARAMS) {
+        return Err(Refusal::invalid(format!("unknown or repeated parameter; expected {}", PARAMS.join(", "))));
+    }
+    let ticket = exchange.admitted(exchange.integrations.admit_call(exchange.client())?);
+    let params = &exchange.params;
+    let in_path = exchange.head.uri.path()[PATH.len()..].trim_matches('/');
+    let text = match params.first(&["number"]) {
+        None => percent_decode_str(in_path).decode_utf8_lossy(),
+        Some(text) if in_path.is_empty() => text.into(),
+        Some(_) => return Err(Refusal::invalid("the number is in both the path and the query")),
+    };
+    let number = called_number(&text, params.text("prefix"))?;
+    let answer = ticket.context(call_details(|name| params.text(name)))?.check(number).await?;
+    exchange.explain(answer.judged.judgement());
+    Ok(answer.verdict().into())
+}
+
+/// Parses a number, given a comma-separated list of dial prefixes.
+pub fn called_number(text: &str, prefixes: &str) -> Result<PhoneNumber, Refusal> {
+    let prefixes = DialPrefix::parse_list(prefixes).map_err(|why| Refusal::invalid(why.to_string()))?;
+    dialed::parse(text, &prefixes).map_err(Refusal::not_a_number)
+}
+
+/// The details of a call, from fields with the names that the REST API uses.
+pub fn call_details<'a>(field: impl Fn(&str) -> &'a str) -> CallDetails {
+    CallDetails {
+        call_id: shortened(field("call_id")),
+        checked_by: shortened(field("checked_by")),
+        brand: field("brand").into(),
+        campaign: field("campaign").into(),
+    }
+}

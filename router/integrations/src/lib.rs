@@ -1,0 +1,116 @@
+//! Adapters for the dialers, switches and proxies that call centers already have.
+//!
+//! | module | speaks | anything but CLEAR is |
+//! | --- | --- | --- |
+//! | `http/scrub`, `http/pdnc`, `http/dispo` | DNCScrub and VICIdial | status 200 with a blocking code |
+//! | `http/switch` | one word, for a dial plan | another word |
+//! | `http/authz` | Envoy's `ext_authz`, nginx's `auth_request` | 403 |
+//! | `sip` | a stateless redirect server | 603 |
+//! | `resp` | the Redis protocol | 1 |
+//!
+//! Those systems fail open on errors, so a check never ends in one: it ends in the system's own "no". Writes are the opposite, and
+//! get an error unless they are durable. Every request goes through `dnc_pipeline`, with its keys, limits, policies and audit records.
+//!
+//! Start at [`Integrations::new`]. The parsers are in `dnc_wire`.
+
+mod admission;
+mod http;
+mod listeners;
+mod opt_outs;
+mod options;
+mod refusal;
+mod resp;
+mod sip;
+#[cfg(test)]
+mod testing;
+
+use std::sync::Arc;
+
+use dnc_cluster::SharedCluster;
+use dnc_optouts::suppress::Suppressions;
+use dnc_pipeline::{Api, Pipeline};
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+pub use self::http::{HttpPort, Route};
+pub use self::listeners::{Listener, Listeners, SipSockets, Sockets};
+pub use self::options::{IntegrationOptions, RespOptions, SipOptions};
+use self::refusal::FailureLog;
+pub use self::resp::RespServer;
+pub use self::sip::{BadSipSettings, SipServer};
+
+/// What all adapters of a router share. It is one pointer.
+#[derive(Clone)]
+pub struct Integrations(Arc<Shared>);
+
+/// The parts of the router that the adapters use.
+pub struct Services {
+    /// Authentication, admission and checks.
+    pub pipeline: Pipeline,
+    /// Opt-outs.
+    pub suppressions: Suppressions,
+    /// The cluster.
+    pub cluster: SharedCluster,
+    /// Whether the router can serve checks.
+    pub ready: watch::Receiver<bool>,
+    /// Canceled when the router shuts down.
+    pub stop: CancellationToken,
+}
+
+/// The router's settings that the adapters use.
+pub struct Settings {
+    /// The table `integrations`.
+    pub options: IntegrationOptions,
+    /// The table `resp`.
+    pub resp: RespOptions,
+    /// The listeners that are on.
+    pub listeners: Listeners,
+    /// Whether clients need an API key.
+    pub needs_key: bool,
+    /// The most numbers in one packed check.
+    pub max_packed: usize,
+}
+
+struct Shared {
+    services: Services,
+    settings: Settings,
+    failures: FailureLog,
+}
+
+impl Integrations {
+    /// The adapters of one router. [`RespServer`], [`SipServer`] and [`Integrations::respond`] serve them.
+    pub fn new(services: Services, settings: Settings) -> Self {
+        let Listeners { http, resp, sip, sip_tls } = &settings.listeners;
+        let has_http = http.is_some() || settings.options.on_rest_port;
+        let apis = [Api::DncScrub, Api::Vicidial, Api::Switch, Api::Authz].map(|api| (api, has_http));
+        let apis = apis.into_iter().chain([(Api::Resp, resp.is_some()), (Api::Sip, sip.or(*sip_tls).is_some())]);
+        for (api, _) in apis.filter(|(_, is_on)| *is_on) {
+            FailureLog::initialize(api);
+            if api != Api::Vicidial {
+                dnc_pipeline::telemetry::initialize_api(api);
+            }
+        }
+        for (name, listener) in [("http", http), ("resp", resp), ("sip", sip), ("sip_tls", sip_tls)] {
+            if let Some(Listener { address, tls }) = listener {
+                tracing::info!(listener = name, %address, tls, "starting an integration listener");
+            }
+        }
+        Self(Arc::new(Shared { services, settings, failures: FailureLog::default() }))
+    }
+
+    fn services(&self) -> &Services {
+        &self.0.services
+    }
+
+    fn settings(&self) -> &Settings {
+        &self.0.settings
+    }
+
+    fn failures(&self) -> &FailureLog {
+        &self.0.failures
+    }
+
+    fn is_ready(&self) -> bool {
+        *self.services().ready.borrow()
+    }
+}

@@ -1,0 +1,190 @@
+//! A stateless SIP redirect server, for SBCs and carriers that ask before they route a call.
+//!
+//! An INVITE gets one final response: 302 if the number is CLEAR, and otherwise 603, the only code after which every SBC stops trying
+//! other routes. A source that is not a configured peer gets nothing. `udp` and `stream` are the transports; start at [`SipServer`].
+
+mod peers;
+mod stream;
+#[cfg(test)]
+mod tests;
+mod tls;
+mod transactions;
+mod udp;
+
+use std::io;
+use std::net::{SocketAddr, TcpListener};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use dnc_pipeline::{Api, BadAdminKey, CallDetails, Peer, Ticket};
+use dnc_wire::sip::{Method, Request, Response};
+use dnc_wire::{Outcome, dialed};
+use xxhash_rust::xxh3::xxh3_128_with_seed;
+
+use self::peers::{Peers, SipPeer};
+use self::tls::TlsFiles;
+use crate::admission::{Client, shortened};
+use crate::refusal::Refusal;
+use crate::{Integrations, SipOptions, SipSockets};
+
+pub const REDIRECT: u16 = 302;
+pub const DECLINE: u16 = 603;
+
+/// The SIP server of a router, with its settings loaded.
+pub struct SipServer {
+    peers: Peers,
+    sockets: Option<SipSockets>,
+    tls: Option<(TcpListener, TlsFiles)>,
+}
+
+/// Settings with which the SIP server cannot start.
+#[derive(Debug, thiserror::Error)]
+pub enum BadSipSettings {
+    /// A peer's settings are wrong.
+    #[error("sip.peers.{0}: {1}")]
+    Peer(String, String),
+    /// A peer's key cannot be read.
+    #[error("sip.peers.{0}.key_file")]
+    Key(String, #[source] BadAdminKey),
+    /// No switch would get a response.
+    #[error(
+        "the SIP listener needs sip.peers: the addresses or certificates of your switches, and their keys if \
+         authentication is required"
+    )]
+    NoPeers,
+    /// The TLS listener has no certificate.
+    #[error("sip_tls_listen needs sip.tls_cert and sip.tls_key")]
+    NoCertificate,
+    /// A TLS file is unusable.
+    #[error("failed to load {file}: {1}", file = .0.display())]
+    Tls(PathBuf, String),
+}
+
+/// What the transports share.
+struct Server {
+    integrations: Integrations,
+    peers: Peers,
+    /// Keeps transaction IDs and To tags unpredictable.
+    seed: u64,
+}
+
+/// A request from a peer.
+struct Dip {
+    request: Request,
+    peer: Arc<SipPeer>,
+    source: SocketAddr,
+    /// The same for each retransmission.
+    id: u128,
+}
+
+impl SipServer {
+    /// Validates the settings, and reads the keys and certificates. Returns `None` if no listener is on.
+    pub fn load(
+        options: &SipOptions,
+        sockets: Option<SipSockets>,
+        tls: Option<TcpListener>,
+        needs_key: bool,
+    ) -> Result<Option<Self>, BadSipSettings> {
+        let listeners: Vec<_> = sockets.iter().map(|sockets| &sockets.tcp).chain(&tls).collect();
+        if listeners.is_empty() {
+            return Ok(None);
+        }
+        let is_local =
+            |listener: &&TcpListener| listener.local_addr().is_ok_and(|at| at.ip().to_canonical().is_loopback());
+        if options.peers.is_empty() && (needs_key || !listeners.iter().all(is_local)) {
+            return Err(BadSipSettings::NoPeers);
+        }
+        let peers = Peers::load(options, needs_key)?;
+        let tls = tls.map(|listener| TlsFiles::load(options).map(|files| (listener, files))).transpose()?;
+        Ok(Some(Self { peers, sockets, tls }))
+    }
+
+    /// Serves until the router shuts down, and then answers the requests in progress.
+    pub async fn run(self, integrations: Integrations) -> io::Result<()> {
+        let server = Arc::new(Server { integrations, peers: self.peers, seed: rand::random() });
+        let (udp, tcp) = self.sockets.map(|sockets| (sockets.udp, sockets.tcp)).unzip();
+        tokio::try_join!(
+            if_on(udp.map(|socket| udp::serve(&server, socket))),
+            if_on(tcp.map(|listener| stream::serve_tcp(&server, listener))),
+            if_on(self.tls.map(|(listener, files)| stream::serve_tls(&server, listener, files))),
+        )
+        .map(drop)
+    }
+}
+
+async fn if_on(transport: Option<impl Future<Output = io::Result<()>>>) -> io::Result<()> {
+    match transport {
+        Some(serving) => serving.await,
+        None => Ok(()),
+    }
+}
+
+impl Server {
+    /// The request with its sender, if it needs a response.
+    fn dip(&self, request: Option<Request>, peer: &Arc<SipPeer>, source: SocketAddr) -> Option<Dip> {
+        let Some(request) = request else {
+            self.refuse(peer, &Refusal::invalid("a message is not a request, or lacks Via, From, To, Call-ID or CSeq"));
+            return None;
+        };
+        (request.method != Method::Ignored).then(|| {
+            let id = xxh3_128_with_seed(request.transaction().join("\n").as_bytes(), self.seed);
+            Dip { request, peer: Arc::clone(peer), source, id }
+        })
+    }
+
+    /// Admits an INVITE. Its ticket bounds the work that is in progress.
+    fn admit(&self, dip: &Dip, connection: &Peer) -> Result<Ticket, Refusal> {
+        let (key, tenant) = (dip.peer.key.as_ref(), &dip.peer.options.tenant);
+        self.integrations.admit_call(Client {
+            api: Api::Sip,
+            peer: connection,
+            credential: key.map(|key| key.expose().as_bytes()),
+            tenant: (!tenant.is_empty()).then_some(tenant.as_bytes()),
+            request_id: &format!("{:032x}", dip.id),
+        })
+    }
+
+    async fn check(&self, dip: &Dip, ticket: &Ticket) -> Outcome {
+        let (Dip { request, peer, .. }, options) = (dip, &dip.peer.options);
+        let checking = async {
+            let number = dialed::parse(&request.uri, &options.dial_prefixes);
+            let number =
+                number.and_then(|number| request.can_redirect().then_some(number).ok_or(dialed::DialError::Uri));
+            let context = ticket.context(CallDetails {
+                call_id: shortened(request.call_id()),
+                checked_by: peer.name.clone(),
+                brand: options.brand.clone(),
+                campaign: options.campaign.clone(),
+            })?;
+            Ok(context.check(number.map_err(Refusal::not_a_number)?).await?.verdict().into())
+        };
+        checking.await.unwrap_or_else(|refusal| self.refuse(peer, &refusal))
+    }
+
+    fn refuse(&self, peer: &SipPeer, refusal: &Refusal) -> Outcome {
+        let named = Refusal::new(refusal.kind, format!("peer {}: {}", peer.name, refusal.message));
+        self.integrations.failures().record(Api::Sip, &named);
+        refusal.outcome
+    }
+
+    fn refuse_source(&self, source: SocketAddr) {
+        self.integrations
+            .failures()
+            .record_as(Api::Sip, "unknown_source", || format!("{} is not in sip.peers", source.ip()));
+    }
+
+    /// The response to a request. Only an INVITE has an outcome.
+    fn respond(&self, dip: &Dip, outcome: Option<Outcome>) -> String {
+        let options = &dip.peer.options;
+        let status = match (dip.request.method, outcome) {
+            (Method::Invite, Some(Outcome::Clear)) => options.clear_status,
+            (Method::Invite, _) => DECLINE,
+            // Where "try the next route" means yes, a switch that marks this server as down lets every call out.
+            (Method::Options, _) if self.integrations.is_ready() || options.clear_status != REDIRECT => 200,
+            (Method::Options, _) => 503,
+            (Method::Ignored | Method::Unsupported, _) => 405,
+        };
+        let response = Response { status, outcome, contact_host: &options.contact_host, tag: dip.id as u64 };
+        dip.request.respond(response, dip.source)
+    }
+}

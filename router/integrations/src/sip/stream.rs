@@ -1,0 +1,163 @@
+//! SIP over TCP and TLS. A switch sends all of its calls on one connection, so they are checked concurrently.
+
+use std::io;
+use std::net::{SocketAddr, TcpListener};
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use dnc_pipeline::{Api, Peer};
+use dnc_wire::sip::{MAX_HEAD_BYTES, Message, Method, head_bytes};
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::time::{Instant, sleep_until, timeout};
+
+use super::peers::SipPeer;
+use super::tls::{TlsFiles, client_names};
+use super::{Dip, Server};
+use crate::admission::TRANSFER_LIMIT;
+use crate::refusal::Refusal;
+
+/// With this many requests in progress, a connection is not read.
+const MAX_IN_PROGRESS: usize = 256;
+const HANDSHAKE_LIMIT: Duration = Duration::from_secs(5);
+/// The keepalive of RFC 5626, and its response.
+const PING: &[u8] = b"\r\n\r\n";
+const PONG: &str = "\r\n";
+
+/// The input of a connection.
+struct Framer {
+    input: Vec<u8>,
+    /// The bytes of a body that have not arrived yet.
+    skip: usize,
+}
+
+enum Frame {
+    Ping,
+    Message(Box<Message>),
+}
+
+pub async fn serve_tcp(server: &Arc<Server>, listener: TcpListener) -> io::Result<()> {
+    let allows = |source: SocketAddr| identify(server, source, &[]).is_some();
+    let serve = |socket, source, connection| converse(Arc::clone(server), socket, source, connection, Vec::new());
+    server.integrations.accept(listener, allows, serve).await
+}
+
+pub async fn serve_tls(server: &Arc<Server>, listener: TcpListener, files: TlsFiles) -> io::Result<()> {
+    let allows = |source: SocketAddr| server.peers.may_include(source.ip()) || identify(server, source, &[]).is_some();
+    let serve = |socket, source: SocketAddr, connection| {
+        let (server, handshake) = (Arc::clone(server), files.acceptor().accept(socket));
+        async move {
+            let socket = timeout(HANDSHAKE_LIMIT, handshake).await?.inspect_err(|error| {
+                let detail = || format!("the TLS handshake with {} failed: {error}", source.ip());
+                // A TCP health check closes without a handshake.
+                if error.kind() == io::ErrorKind::InvalidData {
+                    server.integrations.failures().record_as(Api::Sip, "unauthenticated", detail);
+                }
+            })?;
+            let names = client_names(socket.get_ref().1);
+            converse(server, socket, source, connection, names).await
+        }
+    };
+    server.integrations.accept(listener, allows, serve).await
+}
+
+fn identify<'a>(server: &'a Server, source: SocketAddr, names: &[String]) -> Option<&'a Arc<SipPeer>> {
+    let peer = server.peers.find(source.ip(), names);
+    if peer.is_none() {
+        server.refuse_source(source);
+    }
+    peer
+}
+
+async fn converse(
+    server: Arc<Server>,
+    mut socket: impl AsyncRead + AsyncWrite + Unpin,
+    source: SocketAddr,
+    connection: Arc<Peer>,
+    names: Vec<String>,
+) -> io::Result<()> {
+    let Some(peer) = identify(&server, source, &names) else { return Ok(()) };
+    let mut stopped = pin!(server.integrations.services().stop.cancelled());
+    let mut framer = Framer { input: Vec::with_capacity(MAX_HEAD_BYTES), skip: 0 };
+    let (mut pending, mut is_open, mut deadline) = (FuturesUnordered::new(), true, None);
+    while is_open || !pending.is_empty() {
+        let mut output = String::new();
+        tokio::select! {
+            biased;
+            Some(response) = pending.next() => {
+                output = response;
+                output.extend(std::iter::from_fn(|| pending.next().now_or_never().flatten()));
+            }
+            () = &mut stopped, if is_open => is_open = false,
+            read = socket.read_buf(&mut framer.input), if is_open && pending.len() < MAX_IN_PROGRESS => {
+                is_open = read? > 0;
+                while let Some(frame) = framer.next().filter(|_| is_open) {
+                    deadline = None;
+                    let Frame::Message(message) = frame else {
+                        output.push_str(PONG);
+                        continue;
+                    };
+                    // Without the size of the body, the start of the next message is unknown.
+                    is_open = message.body_bytes.is_some();
+                    let dip = server.dip(message.request, peer, source);
+                    pending.extend(dip.map(|dip| answer(&server, dip, &connection, is_open)));
+                }
+                if framer.input.len() >= MAX_HEAD_BYTES {
+                    server.refuse(peer, &Refusal::invalid(format!("the headers exceed {MAX_HEAD_BYTES} bytes")));
+                    is_open = false;
+                }
+                deadline = framer.is_within_message().then(|| deadline.unwrap_or_else(|| Instant::now() + TRANSFER_LIMIT));
+            }
+            () = async { sleep_until(deadline.unwrap_or_else(Instant::now)).await }, if is_open && deadline.is_some() => {
+                is_open = false;
+            }
+        }
+        if !output.is_empty() {
+            timeout(TRANSFER_LIMIT, socket.write_all(output.as_bytes())).await??;
+            timeout(TRANSFER_LIMIT, socket.flush()).await??;
+        }
+    }
+    timeout(TRANSFER_LIMIT, socket.shutdown()).await?
+}
+
+async fn answer(server: &Server, dip: Dip, connection: &Peer, is_framed: bool) -> String {
+    if dip.request.method != Method::Invite {
+        return server.respond(&dip, None);
+    }
+    let admitted = match is_framed {
+        true => server.admit(&dip, connection),
+        false => Err(Refusal::invalid("Content-Length is unreadable or too large")),
+    };
+    let outcome = match admitted {
+        Ok(ticket) => server.check(&dip, &ticket).await,
+        Err(refusal) => server.refuse(&dip.peer, &refusal),
+    };
+    server.respond(&dip, Some(outcome))
+}
+
+impl Framer {
+    /// The next message, as soon as its headers are complete.
+    fn next(&mut self) -> Option<Frame> {
+        let skipped = self.skip.min(self.input.len());
+        self.input.drain(..skipped);
+        self.skip -= skipped;
+        if self.input.starts_with(PING) {
+            self.skip = PING.len();
+            return Some(Frame::Ping);
+        }
+        // Blank lines before a message are ignored, unless they may become a keepalive.
+        if !PING.starts_with(&self.input) {
+            self.input.drain(..self.input.len() - self.input.trim_ascii_start().len());
+        }
+        let size = head_bytes(&self.input)?;
+        let message = Message::parse(&self.input[..size]);
+        self.skip = size + message.body_bytes.unwrap_or_default();
+        Some(Frame::Message(Box::new(message)))
+    }
+
+    fn is_within_message(&self) -> bool {
+        self.skip > 0 || !PING.starts_with(&self.input)
+    }
+}

@@ -1,0 +1,76 @@
+//! The results of recent INVITEs over UDP, so that a retransmission gets the same response and no second audit record.
+
+use std::collections::HashMap;
+use std::time::{Duration, Instant};
+
+use dnc_wire::Outcome;
+
+/// How long a client retransmits (RFC 3261, timer B). No result is reused after that.
+const LIFETIME: Duration = Duration::from_secs(32);
+/// The entries of one generation. Beyond 3,500 calls a second, a late retransmission is checked again.
+const CAPACITY: usize = 114_000;
+
+/// Two generations of transactions. The older one is dropped when the newer one is full or old.
+#[derive(Default)]
+pub struct Transactions {
+    current: HashMap<u128, (Instant, Option<Outcome>)>,
+    previous: HashMap<u128, (Instant, Option<Outcome>)>,
+    rotated: Option<Instant>,
+}
+
+/// What is known about an INVITE.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Progress {
+    New,
+    Checking,
+    Done(Outcome),
+}
+
+impl Transactions {
+    /// Looks up a transaction, and starts it if it is new.
+    pub fn start(&mut self, id: u128, now: Instant) -> Progress {
+        let known = self.current.get(&id).or_else(|| self.previous.get(&id));
+        if let Some((_, outcome)) = known.filter(|(started, _)| now.duration_since(*started) < LIFETIME) {
+            return outcome.map_or(Progress::Checking, Progress::Done);
+        }
+        if self.current.len() >= CAPACITY || self.rotated.is_none_or(|at| now.duration_since(at) >= LIFETIME) {
+            std::mem::swap(&mut self.current, &mut self.previous);
+            self.current.clear();
+            self.rotated = Some(now);
+        }
+        self.current.insert(id, (now, None));
+        Progress::New
+    }
+
+    pub fn finish(&mut self, id: u128, outcome: Outcome) {
+        if let Some((_, result)) = self.current.get_mut(&id).or_else(|| self.previous.get_mut(&id)) {
+            *result = Some(outcome);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_result_is_reused_for_32_seconds_and_never_later() {
+        let (mut transactions, start) = (Transactions::default(), Instant::now());
+        let at = |seconds| start + Duration::from_secs(seconds);
+        assert_eq!(transactions.start(1, at(0)), Progress::New);
+        assert_eq!(transactions.start(2, at(31)), Progress::New);
+        assert_eq!(transactions.start(3, at(33)), Progress::New);
+        assert_eq!(transactions.start(2, at(34)), Progress::Checking);
+        transactions.finish(2, Outcome::Clear);
+        assert_eq!(transactions.start(2, at(62)), Progress::Done(Outcome::Clear));
+        assert_eq!(transactions.start(2, at(63)), Progress::New);
+        assert_eq!(transactions.start(2, at(63)), Progress::Checking);
+    }
+
+    #[test]
+    fn the_table_is_bounded() {
+        let (mut transactions, now) = (Transactions::default(), Instant::now());
+        (0..2 * CAPACITY as u128 + 1).for_each(|id| _ = transactions.start(id, now));
+        assert_eq!(transactions.current.len() + transactions.previous.len(), CAPACITY + 1);
+    }
+}

@@ -1,0 +1,98 @@
+//! The adapters over an in-memory cluster.
+
+use std::time::Duration;
+
+use dnc_audit::{Audit, AuditOptions};
+use dnc_cluster::counting::CheckCounters;
+use dnc_cluster::testing::{Fake, clear, listed, number};
+use dnc_core::access::{KeyId, Principal, Role};
+use dnc_core::command::ShardCommand;
+use dnc_core::tenant::DEFAULT_TENANT_ID;
+use dnc_events::{Taps, Violations};
+use dnc_pipeline::{AuthSettings, Limits, Mode, Outputs};
+use dnc_proto::v1;
+
+use super::*;
+
+pub const LISTED: &str = "2015550100";
+pub const CLEAR: &str = "2015550101";
+pub const UNKNOWN: &str = "2015550199";
+/// Long enough for anything on a busy machine.
+pub const LONG: Duration = Duration::from_secs(30);
+
+pub struct Rig {
+    pub fake: Fake,
+    pub integrations: Integrations,
+    pub ready: watch::Sender<bool>,
+}
+
+impl Rig {
+    pub fn new(mode: Mode) -> Self {
+        Self::with(mode, |_, _| {})
+    }
+
+    pub fn with(mode: Mode, adjust: impl FnOnce(&mut Settings, &mut Limits)) -> Self {
+        let fake = Fake::upgraded();
+        fake.judge(number(LISTED), listed("federal"));
+        fake.judge(number(CLEAR), clear("federal"));
+        let mut settings = Settings {
+            options: IntegrationOptions { timeout_ms: 30_000, ..IntegrationOptions::default() },
+            resp: RespOptions::default(),
+            listeners: Listeners::default(),
+            needs_key: mode == Mode::Required,
+            max_packed: 1_000,
+        };
+        let mut limits = Limits {
+            deadline: LONG,
+            max_in_flight: 64,
+            max_request_memory: 96 << 20,
+            max_connections: 8,
+            max_bulk_grpc: settings.max_packed,
+            max_bulk_rest: 1,
+        };
+        adjust(&mut settings, &mut limits);
+        let (stop, ready) = (CancellationToken::new(), watch::Sender::new(true));
+        let outputs = Outputs {
+            audit: Audit::new(fake.shared(), &AuditOptions::default(), stop.clone()),
+            taps: Taps::default(),
+            violations: Violations::new(fake.shared()),
+            counters: CheckCounters::default(),
+        };
+        let services = Services {
+            pipeline: Pipeline::new(
+                fake.shared(),
+                limits,
+                AuthSettings { mode, ..Default::default() },
+                Vec::new(),
+                outputs,
+            ),
+            suppressions: Suppressions::new(fake.shared(), LONG),
+            cluster: fake.shared(),
+            ready: ready.subscribe(),
+            stop,
+        };
+        Self { integrations: Integrations::new(services, settings), fake, ready }
+    }
+
+    /// Creates a key of the default tenant.
+    pub async fn key(&self, role: Role) -> (String, KeyId) {
+        let request = v1::CreateKeyRequest { name: "dialer".into(), role: role.to_string(), ..Default::default() };
+        let keys = dnc_admin::keys::ApiKeys::new(self.fake.shared());
+        let made = keys.create(&Principal::admin("test"), DEFAULT_TENANT_ID, request).await.unwrap();
+        (made.key.expose().to_owned(), made.record.id)
+    }
+
+    pub async fn revoke(&self, key: KeyId) {
+        let keys = dnc_admin::keys::ApiKeys::new(self.fake.shared());
+        keys.revoke(&Principal::admin("test"), &key.to_string()).await.unwrap();
+    }
+
+    /// The numbers of all opt-outs that were sent to the shards.
+    pub fn opt_outs(&self) -> Vec<String> {
+        let number = |(_, command)| match command {
+            ShardCommand::Suppress(addition) => Some(addition.number.to_string()),
+            _ => None,
+        };
+        self.fake.written().into_iter().filter_map(number).collect()
+    }
+}

@@ -1,0 +1,47 @@
+//! The wire formats of dialers and phone switches: [`dialed`] numbers, the Redis protocol ([`resp`]) and [`sip`].
+//!
+//! It does no I/O and makes no decisions, so `tests/fuzz` can drive all of it. The servers are in `dnc_integrations`.
+
+pub mod dialed;
+pub mod resp;
+pub mod sip;
+
+use dnc_core::verdict::Verdict;
+
+/// The result of a check in one word. No word starts with another, so a truncated reply is never a different one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    /// The only one that allows the call.
+    Clear,
+    /// The number is on a list.
+    Listed,
+    /// The verdict is UNKNOWN, or the router is overloaded.
+    Unknown,
+    /// Not a phone number.
+    Invalid,
+    /// The key, the tenant or the request is wrong.
+    Error,
+}
+
+impl Outcome {
+    /// The word.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Clear => "CLEAR",
+            Self::Listed => "LISTED",
+            Self::Unknown => "UNKNOWN",
+            Self::Invalid => "INVALID",
+            Self::Error => "ERROR",
+        }
+    }
+}
+
+impl From<Verdict> for Outcome {
+    fn from(verdict: Verdict) -> Self {
+        match verdict {
+            Verdict::Clear => Self::Clear,
+            Verdict::Listed => Self::Listed,
+            Verdict::Unknown(_) => Self::Unknown,
+        }
+    }
+}

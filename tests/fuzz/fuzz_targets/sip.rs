@@ -1,0 +1,49 @@
+//! SIP messages: arbitrary bytes, and a valid INVITE with arbitrary parts.
+
+#![no_main]
+
+use std::net::SocketAddr;
+
+use dnc_wire::Outcome;
+use dnc_wire::dialed::{self, DialPrefix};
+use dnc_wire::sip::{Message, Response, head_bytes};
+use libfuzzer_sys::fuzz_target;
+
+const TEMPLATE: [&str; 6] = [
+    "INVITE sip:+12015550100",
+    "@dnc",
+    " SIP/2.0\r\nVia: SIP/2.0/UDP sbc",
+    "\r\nFrom: <sip:a@sbc>;tag=1\r\nTo: <sip:b@dnc>",
+    "\r\nCall-ID: 1\r\nCSeq: 1 INVITE\r\n",
+    "",
+];
+
+fuzz_target!(|input: &[u8]| {
+    answer(input);
+    let parts = input.split(|byte| *byte == b'|').chain(std::iter::repeat(&[][..]));
+    let mut invite: Vec<u8> =
+        TEMPLATE.iter().zip(parts).flat_map(|(fixed, part)| [fixed.as_bytes(), part].concat()).collect();
+    invite.extend_from_slice(b"\r\n\r\n");
+    answer(&invite);
+});
+
+fn answer(input: &[u8]) {
+    let Some(request) = head_bytes(input).and_then(|size| Message::parse(&input[..size]).request) else { return };
+    let source = SocketAddr::from(([192, 0, 2, 7], 40_000));
+    assert_eq!(request.reply_address(source).ip(), source.ip());
+    let prefixes = DialPrefix::parse_list("9,011+").expect("valid prefixes");
+    let number = dialed::parse(&request.uri, &prefixes).ok().filter(|_| request.can_redirect());
+    let (status, outcome) = if number.is_some() { (302, Outcome::Clear) } else { (603, Outcome::Invalid) };
+    let response = request.respond(Response { status, outcome: Some(outcome), ..Response::default() }, source);
+
+    let head = response.strip_suffix("\r\nContent-Length: 0\r\n\r\n").expect("a complete response");
+    let known = ["Via:", "From:", "To:", "Call-ID:", "CSeq:", "Contact:", "X-DNC-Verdict:", "Reason:"];
+    let is_known = |line: &str| known.iter().any(|name| line.starts_with(name)) && !line.contains(['\r', '\n']);
+    assert!(head.split("\r\n").skip(1).all(is_known), "the request added a line");
+    assert!(response.len() <= 4 * input.len() + 256, "the response is far larger than the request");
+    let contact = head.split("\r\n").find_map(|line| line.strip_prefix("Contact: "));
+    assert_eq!(contact.is_some(), number.is_some());
+    if let Some(redirected) = contact.and_then(|contact| dialed::parse(contact, &prefixes).ok()) {
+        assert_eq!(Some(redirected), number, "redirected to another number");
+    }
+}
