@@ -59,13 +59,7 @@ impl Rig {
             counters: CheckCounters::default(),
         };
         let services = Services {
-            pipeline: Pipeline::new(
-                fake.shared(),
-                limits,
-                AuthSettings { mode, ..Default::default() },
-                Vec::new(),
-                outputs,
-            ),
+            pipeline: Pipeline::new(fake.shared(), limits, AuthSettings { mode, ..Default::default() }, outputs),
             suppressions: Suppressions::new(fake.shared(), LONG),
             cluster: fake.shared(),
             ready: ready.subscribe(),

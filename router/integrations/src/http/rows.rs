@@ -4,7 +4,6 @@
 //! a row has no quotes, repeats the number as it was sent, and has only characters that are safe there.
 
 use std::borrow::Cow;
-use std::sync::LazyLock;
 
 use dnc_core::area::Area;
 use dnc_core::number::PhoneNumber;
@@ -85,8 +84,8 @@ impl Format {
 
     /// Appends a row. In JSON, that is an object without a separator.
     pub fn write(self, entry: Entry<'_>, finding: Finding<'_>, out: &mut Vec<u8>) {
-        let location = if let Finding::Checked(number, _) = finding { location(number.area()) } else { "" };
-        let (country, region) = location.split_once('-').unwrap_or((location, ""));
+        let location = if let Finding::Checked(number, _) = finding { location(number.area()) } else { String::new() };
+        let (country, region) = location.split_once('-').unwrap_or((location.as_str(), ""));
         let (code, reason) = code_and_reason(finding, country, region);
         let values = [entry.phone, code, entry.id, &reason, region, country].into_iter().chain(std::iter::repeat(""));
         match self {
@@ -147,17 +146,14 @@ fn code_and_reason(finding: Finding<'_>, country: &str, region: &str) -> (&'stat
 }
 
 /// The ISO 3166 code of an area code's state, or else of its country; empty if that is not known.
-fn location(area: Area) -> &'static str {
-    static LOCATIONS: LazyLock<Vec<String>> = LazyLock::new(|| {
-        let codes = || ('A'..='Z').flat_map(|first| ('A'..='Z').map(move |second| format!("{first}{second}")));
-        let countries = codes().filter_map(|code| code.parse::<Place>().ok());
-        let mut locations = vec![String::new(); usize::from(Area::END)];
-        for place in countries.chain(codes().filter_map(|code| Place::state(&code))) {
-            place.areas().for_each(|area| locations[usize::from(area.to_u16())] = place.to_string());
+fn location(area: Area) -> String {
+    match Place::of_area(area) {
+        [place] => place.to_string(),
+        [first, others @ ..] if others.iter().all(|other| other.country() == first.country()) => {
+            first.country().to_string()
         }
-        locations
-    });
-    &LOCATIONS[usize::from(area.to_u16())]
+        _ => String::new(),
+    }
 }
 
 #[cfg(test)]

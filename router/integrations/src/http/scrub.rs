@@ -24,6 +24,8 @@ const MAX_NUMBERS: usize = 100_000;
 /// The numbers that are checked and sent at a time, and the memory for each of their rows.
 const BATCH: usize = 2_000;
 const ROW_BYTES: usize = 512;
+/// The details of a call that can apply to a whole list. An address cannot.
+const BATCH_FIELDS: [&str; 6] = ["call_id", "brand", "campaign", "channel", "purpose", "technology"];
 
 /// A response that is written one batch at a time.
 struct Scrub {
@@ -69,8 +71,8 @@ async fn admit(exchange: &mut Exchange<'_>, list: &str) -> Result<RequestContext
     reserve_patiently(&ticket, 2 * list.len() + rows::entries(list).take(BATCH).count() * ROW_BYTES).await?;
     // These are the vendor's IDs. As a brand or campaign they would match none of ours, and opt-outs for those would not apply.
     let ids: Vec<&str> = ["projid", "campaignid"].into_iter().filter_map(|name| params.first(&[name])).collect();
-    let details = CallDetails { checked_by: shortened(&ids.join("/")), ..call_details(|name| params.text(name)) };
-    Ok(ticket.context(details)?)
+    let details = call_details(|name| if BATCH_FIELDS.contains(&name) { params.text(name) } else { "" });
+    Ok(ticket.context(CallDetails { checked_by: shortened(&ids.join("/")), call_later: true, ..details })?)
 }
 
 impl Scrub {

@@ -4,6 +4,7 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use dnc_core::number::PhoneNumber;
 use dnc_pipeline::CallDetails;
+use dnc_proto::v1::CallOptions;
 use dnc_wire::Outcome;
 use dnc_wire::dialed::{self, DialPrefix};
 use percent_encoding::percent_decode_str;
@@ -13,7 +14,22 @@ use crate::admission::shortened;
 use crate::refusal::Refusal;
 
 pub const PATH: &str = "/switch/check";
-const PARAMS: &[&str] = &["number", "key", "tenant", "prefix", "brand", "campaign", "call_id", "checked_by"];
+const PARAMS: &[&str] = &[
+    "number",
+    "key",
+    "tenant",
+    "prefix",
+    "brand",
+    "campaign",
+    "call_id",
+    "checked_by",
+    "channel",
+    "purpose",
+    "technology",
+    "state",
+    "zip",
+    "time_zone",
+];
 
 pub async fn respond(exchange: &mut Exchange<'_>) -> Response {
     let (status, outcome) = match check(exchange).await {
@@ -54,10 +70,20 @@ pub fn called_number(text: &str, prefixes: &str) -> Result<PhoneNumber, Refusal>
 
 /// The details of a call, from fields with the names that the REST API uses.
 pub fn call_details<'a>(field: impl Fn(&str) -> &'a str) -> CallDetails {
+    let options = CallOptions {
+        channel: field("channel").into(),
+        purpose: field("purpose").into(),
+        technology: field("technology").into(),
+        state: field("state").into(),
+        zip: field("zip").into(),
+        time_zone: field("time_zone").into(),
+    };
     CallDetails {
         call_id: shortened(field("call_id")),
         checked_by: shortened(field("checked_by")),
         brand: field("brand").into(),
         campaign: field("campaign").into(),
+        options: (options != CallOptions::default()).then_some(options),
+        ..CallDetails::default()
     }
 }

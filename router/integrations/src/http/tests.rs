@@ -65,6 +65,8 @@ async fn a_switch_gets_clear_only_for_a_clear_number_and_a_valid_request() {
         (format!("?number=+{CLEAR}&key={key}"), 200, "UNKNOWN"),
         (format!("/9{CLEAR}?key={key}"), 200, "INVALID"),
         (format!("/?key={key}"), 200, "INVALID"),
+        (format!("/{CLEAR}?key={key}&technology=manual&state=TX"), 200, "CLEAR"),
+        (format!("/{CLEAR}?key={key}&technology=pigeon"), 400, "ERROR"),
         (format!("/{CLEAR}"), 401, "ERROR"),
         (format!("/{CLEAR}?key={key}&tenant="), 403, "ERROR"),
         (format!("/{CLEAR}?key={key}&tenat=acme"), 400, "ERROR"),

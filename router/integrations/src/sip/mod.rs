@@ -17,6 +17,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use dnc_pipeline::{Api, BadAdminKey, CallDetails, Peer, Ticket};
+use dnc_proto::v1::CallOptions;
 use dnc_wire::sip::{Method, Request, Response};
 use dnc_wire::{Outcome, dialed};
 use xxhash_rust::xxh3::xxh3_128_with_seed;
@@ -155,6 +156,8 @@ impl Server {
                 checked_by: peer.name.clone(),
                 brand: options.brand.clone(),
                 campaign: options.campaign.clone(),
+                options: Some(CallOptions { channel: "voice".into(), ..CallOptions::default() }),
+                ..CallDetails::default()
             })?;
             Ok(context.check(number.map_err(Refusal::not_a_number)?).await?.verdict().into())
         };
