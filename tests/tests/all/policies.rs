@@ -55,6 +55,7 @@ async fn only_the_right_consent_or_a_current_landline_allows_an_autodialed_call(
     office.run(&import("WIRELESS-TO-WIRELINE-NORANGE.TXT", "out", 1))?;
     office.run(&import("WIRELINE-TO-WIRELESS-NORANGE.TXT", "in", 16))?;
     office.check(LANDLINE, "unknown")?;
+    office.says("doctor", "landlines count as wireless")?;
     office.run(&(import("WIRELINE-TO-WIRELESS-NORANGE.TXT", "in", 14) + " --confirm-unchanged"))?;
     office.check(&format!("{LANDLINE} {PORTED_OUT}"), "clear")?;
     office.check(&format!("{PORTED_IN} 3125559003"), "unknown")?;
@@ -73,6 +74,7 @@ async fn a_closure_stops_checks_but_no_scrub_and_shows_in_the_report() -> Result
     office.run("policy defaults --technology manual")?;
     office.says("policy close Illinois --reason tornado --global", "closures block no call")?;
     office.says(&format!("check {MOBILE}"), "US-IL is closed to calls: tornado")?;
+    office.says("doctor", "the closure of US-IL blocks no call")?;
     let warned = jiff::Timestamp::now();
     office.run("policy set --hours enforce")?;
     office.rejects(&format!("check {LANDLINE}"), "outside_hours")?;

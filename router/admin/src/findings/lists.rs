@@ -4,7 +4,6 @@ use dnc_core::area::Area;
 use dnc_core::ids::TenantId;
 use dnc_core::place::Place;
 use dnc_core::registry::{Coverage, Outcome, Registry, RegistryKind, StateList};
-use dnc_core::tenant::{Holds, Tenant};
 use dnc_core::view::{Presence, Reach};
 use dnc_lists::registries::gaps;
 use dnc_lists::sync::NOTICE_DAYS;
@@ -19,7 +18,7 @@ pub fn all(facts: &Facts<'_>, tenant: Option<TenantId>) -> Vec<Finding> {
         tenant => tenant.flatten().map(AsRef::as_ref),
     };
     let is_used = |registry: &&Registry| {
-        !registry.retired && !registry.kind.is_live() && tenant.is_none_or(|it| uses(it, registry))
+        !registry.retired && !registry.kind.is_live() && tenant.is_none_or(|it| it.uses(registry.id, registry.owner))
     };
     let registries: Vec<&Registry> = facts.catalog.registries.values().filter(is_used).collect();
     let mut found = Vec::new();
@@ -29,6 +28,7 @@ pub fn all(facts: &Facts<'_>, tenant: Option<TenantId>) -> Vec<Finding> {
         let own = [
             age(facts, registry, is_held),
             coverage(facts, registry, is_held),
+            super::policies::line_type(facts, registry),
             held(registry),
             failing(registry),
             waived(registry),
@@ -39,15 +39,7 @@ pub fn all(facts: &Facts<'_>, tenant: Option<TenantId>) -> Vec<Finding> {
     found
 }
 
-fn uses(tenant: &Tenant, registry: &Registry) -> bool {
-    match (registry.owner, &tenant.terms.holds) {
-        (Some(owner), _) => owner == tenant.id,
-        (None, Holds::Everything) => true,
-        (None, Holds::These(held)) => held.contains_key(&registry.id),
-    }
-}
-
-fn load(registry: &Registry) -> String {
+pub(super) fn load(registry: &Registry) -> String {
     match &registry.settings.fetch {
         Some(_) => format!("dnc sync {}", registry.name),
         None => format!("dnc import --registry {} FILE", registry.name),

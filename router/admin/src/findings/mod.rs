@@ -2,6 +2,7 @@
 
 mod lists;
 mod operations;
+mod policies;
 mod tenants;
 #[cfg(test)]
 mod tests;
@@ -68,6 +69,7 @@ pub fn list(facts: &Facts<'_>, by: &Principal) -> v1::Findings {
         found.extend(lists::all(facts, by.tenant));
     }
     found.extend(tenants::all(facts, by));
+    found.extend(policies::closures(facts, by.tenant));
     found.sort_by_key(|finding| finding.severity);
     let omitted = found.len().saturating_sub(MAX_FINDINGS) as u64;
     let findings = found.into_iter().take(MAX_FINDINGS).map(|finding| finding.shown(facts.catalog)).collect();
