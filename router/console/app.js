@@ -46,6 +46,7 @@ async function open(title, heading, load) {
   let due = false;
   const draw = () => {
     due = false;
+    if (signal.aborted) return;
     render(html`<div class="heading"><h1 tabindex="-1">${title}</h1>${heading}</div>${view()}`, root);
   };
   const view = start(

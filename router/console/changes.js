@@ -13,7 +13,7 @@ export function ask({ title, text, action, danger, fields }, work) {
   const dialog = document.createElement('dialog');
   dialog.ariaLabel = title;
   return new Promise((resolve) => {
-    /** @type {Send} */
+    /** @param {Fields} values */
     async function send(values) {
       if (isHeld()) return;
       draw('');

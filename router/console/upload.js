@@ -85,7 +85,7 @@ export function importer(page, { noun, accepts, fields, send, next }, changed) {
     html`<div @input=${edited}>${form(
       () => files.length && showPreview(),
       dropZone(accepts, files, take),
-      fields,
+      fields(),
       files.length && !preview.value && !preview.busy ? row(primary('Preview', showPreview)) : '',
     )}</div>`,
     outcome(preview, previewed),

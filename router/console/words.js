@@ -1,6 +1,6 @@
 // The API's names and messages, in a call center's words.
 
-import { stateName } from './places.js';
+import { placeName, stateName } from './places.js';
 
 /** @type {Record<string, { name: string, about: string }>} */
 export const ROLES = {
@@ -84,6 +84,11 @@ export function listName({ registry = '', type, jurisdiction }) {
 /** The labels of the fields that the API's messages call by a parameter or a flag. @type {[RegExp, string][]} */
 const LABELS = [
   [/`?(--)?csv[-_]column`?/g, '“Phone columns”'],
+  [/^phone_number:/, 'Phone number:'],
+  [/list of type (wireless_blocks|ported_to)[\w, ]*/, 'list of line types. You can add them under DNC lists'],
+  [/^since:/, 'Date:'],
+  [/^requested_at:/, 'Request date:'],
+  [/^added_by:/, 'Your name:'],
   [/`?(--)?list[-_]date`?/g, '“List date”'],
   [/`?--covers`?|`covers`/g, '“Area codes covered”'],
   [/`?--everywhere`?|`everywhere`/g, '“Covers all area codes”'],
@@ -97,6 +102,9 @@ const LABELS = [
   [/registry federal\b(?! FILE)/g, 'the National DNC list'],
   [/[:;] (or, [^:;]*: )?dnc [a-z]+ [^;]*/g, ''],
 ];
+
+/** The rule that closes the calling hours, with its place by name. @param {string} rule */
+export const ruleText = (rule) => sentence(rule.replace(/^[A-Z]{2}(-[A-Z]{2})?\b/, placeName));
 
 /** A message of the API as a sentence, without flags and shell commands. @param {string} message */
 export function sentence(message) {

@@ -156,7 +156,7 @@ looks('start', '#/start', (tab) => sees(tab, 'telemarketing.donotcall.gov'), { i
 looks('opt-outs-empty', '#/opt-outs', (tab) => sees(tab, 'No opt-outs yet'), { isEmpty: true });
 
 looks('overview', '', async (tab) => {
-  await sees(tab, 'Calling hours are closed in');
+  await sees(tab, /You can call|Not right now/);
   await sees(tab.locator('.figures li', { hasText: 'Violations' }), /^1$/);
 });
 
@@ -229,7 +229,7 @@ looks('replies', '#/replies', withRow('Text replies to review', 'wrong number'))
 
 looks('calls', '#/calls', async (tab) => {
   await choose(tab, "Dialer's time zone", 'America/Chicago');
-  await drop(tab, 'cdr.csv', `Number,Call time\n2015550160,${day(2)} 14:05:00\n`);
+  await drop(tab, 'cdr.csv', `Phone number,Called at\n2015550160,${day(2)} 14:05:00\n`);
   await sees(tab, '1 call to import');
 });
 

@@ -30,7 +30,8 @@ const PAGES = {
 
 let cluster, tab;
 before(async () => {
-  await Promise.all([clusterWithProvider(GROUPS).then((it) => (cluster = it)), launch().then((it) => (tab = it))]);
+  cluster = await clusterWithProvider(GROUPS);
+  tab = await launch();
 });
 after(() => Promise.all([tab?.context().browser().close(), cluster?.stop()]));
 

@@ -14,7 +14,7 @@ const send = (file, fields, more, signal) =>
 export default function calls(page) {
   const log = auditStatus(page);
   // There is no default: a wrong time zone would move every call by hours.
-  const fields = [
+  const fields = () => [
     select("Dialer's time zone", 'time_zone', [['', 'As the file says'], ...TIME_ZONES]),
     moreOptions(field('Column meanings', 'column', { hint: 'phone_number=Dialed' })),
   ];

@@ -103,7 +103,7 @@ export default function report(page) {
     const audit = it.audit?.complete ? it.audit : undefined;
     return [
       tiles({
-        'Numbers checked': count(it.total_checks),
+        Checks: count(it.total_checks),
         'On a DNC list': count(it.violations_found),
         'Not verified': count(it.unknown),
         'Calls reported': count(audit?.calls),

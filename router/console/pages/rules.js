@@ -79,10 +79,7 @@ export default function rules(page) {
             ? button('Remove', () => remove(it), `the rule for ${it.pattern}`)
             : '',
       },
-      empty(
-        'No rules yet',
-        "Add a rule to block an area code that you do not serve, or a hospital's exchange.",
-      ),
+      empty('No rules yet', "Add a rule to block an area code that you do not serve, or a hospital's exchange."),
     );
   return () =>
     cardWith(

@@ -63,6 +63,10 @@ class Router {
     await until('the router is ready', async () => {
       if (!running.has(child)) throw new Error(`dnc ${args[0]} has ended:\n${child.said}`);
       return (await router.fetch('/readyz').catch(() => ({}))).ok;
+    }).catch((cause) => {
+      // A process that stays would keep the tests from ending.
+      child.kill('SIGKILL');
+      throw new Error(`${cause.message}\n${child.said}`, { cause });
     });
     return router;
   }

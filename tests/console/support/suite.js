@@ -9,10 +9,8 @@ import { Cluster } from './cluster.js';
 export function suite(prepare, options) {
   const shared = {};
   before(async () => {
-    await Promise.all([
-      Cluster.dev(options).then((it) => (shared.cluster = it)),
-      launch().then((it) => (shared.tab = it)),
-    ]);
+    shared.cluster = await Cluster.dev(options);
+    shared.tab = await launch();
     shared.router = (await prepare(shared.cluster)) ?? shared.cluster;
   });
   after(() => Promise.all([shared.tab?.context().browser().close(), shared.cluster?.stop()]));

@@ -2,27 +2,55 @@
 
 declare namespace Api {
   interface Answers {
+    'DELETE /api/v1/dnc/exemptions/{phone}': RevokedExemptions;
     'DELETE /api/v1/dnc/keys/{id}': ApiKey;
+    'DELETE /api/v1/dnc/registries/{id}': Registry;
+    'DELETE /api/v1/dnc/suppression/rules/{id}': Rule;
     'DELETE /api/v1/dnc/suppression/{phone}': RemovedSuppressions;
+    'GET /api/v1/cluster/backups': BackupList;
+    'GET /api/v1/cluster/backups/status': BackupStatus;
     'GET /api/v1/cluster/shards': ClusterShards;
     'GET /api/v1/cluster/status': ClusterStatus;
+    'GET /api/v1/dnc/activity': Activity;
     'GET /api/v1/dnc/audit': AuditStatus;
     'GET /api/v1/dnc/audit/evidence': NumberEvidence;
     'GET /api/v1/dnc/audit/records': AuditRecords;
     'GET /api/v1/dnc/audit/records/{id}/proof': Record<string, unknown>;
+    'GET /api/v1/dnc/coverage': TenantCoverage;
+    'GET /api/v1/dnc/exemptions': FoundExemptions;
+    'GET /api/v1/dnc/findings': Findings;
+    'GET /api/v1/dnc/hours/{phone}': CallingHours;
     'GET /api/v1/dnc/keys': Keys;
+    'GET /api/v1/dnc/policies': Policies;
     'GET /api/v1/dnc/registries': Registries;
     'GET /api/v1/dnc/registries/{id}': Registry;
     'GET /api/v1/dnc/registries/{id}/syncs': Syncs;
     'GET /api/v1/dnc/reports/compliance': ComplianceReport;
+    'GET /api/v1/dnc/reports/violations': CallViolations;
     'GET /api/v1/dnc/reviews': Reviews;
+    'GET /api/v1/dnc/settings': TenantSettings;
     'GET /api/v1/dnc/suppression': Suppressions;
+    'GET /api/v1/dnc/suppression/rules': Rules;
     'GET /api/v1/dnc/tenants': Tenants;
+    'GET /api/v1/dnc/webhooks': Webhooks;
+    'GET /api/v1/dnc/webhooks/{name}/deliveries': DeliveryLog;
+    'GET /api/v1/session': SessionInfo;
+    'GET /api/v1/session/provider': IdentityProvider;
+    'PATCH /api/v1/dnc/policies': Policies;
+    'PATCH /api/v1/dnc/registries/{id}': Registry;
+    'PATCH /api/v1/dnc/settings': TenantSettings;
+    'PATCH /api/v1/dnc/tenants/{name}': Tenant;
+    'PATCH /api/v1/dnc/webhooks/{name}': CreatedWebhook;
+    'POST /api/v1/cluster/backups': BackupResult;
+    'POST /api/v1/cluster/backups/verify': BackupResult;
     'POST /api/v1/dnc/calls/upload': UploadResult;
     'POST /api/v1/dnc/check/bulk': BulkAnswer;
+    'POST /api/v1/dnc/exemptions': Exemption;
+    'POST /api/v1/dnc/exemptions/upload': UploadResult;
     'POST /api/v1/dnc/import': Import;
     'POST /api/v1/dnc/keys': CreatedKey;
     'POST /api/v1/dnc/keys/{id}/rotate': CreatedKey;
+    'POST /api/v1/dnc/registries': Registry;
     'POST /api/v1/dnc/registries/{id}/rollback': Activated;
     'POST /api/v1/dnc/registries/{id}/sync': StartedSync;
     'POST /api/v1/dnc/registries/{id}/versions/{version}/activate': Activated;
@@ -31,8 +59,15 @@ declare namespace Api {
     'POST /api/v1/dnc/scrub': ScrubPreview;
     'POST /api/v1/dnc/suppression': AddedSuppression;
     'POST /api/v1/dnc/suppression/import': ImportedSuppressions;
+    'POST /api/v1/dnc/suppression/rules': Rule;
     'POST /api/v1/dnc/suppression/upload': UploadResult;
     'POST /api/v1/dnc/tenants': Tenant;
+    'POST /api/v1/dnc/webhooks': CreatedWebhook;
+    'POST /api/v1/dnc/webhooks/{name}/resync': Webhook;
+    'POST /api/v1/dnc/webhooks/{name}/skip': Webhook;
+    'POST /api/v1/dnc/webhooks/{name}/test': DeliveryAttempt;
+    'POST /api/v1/session/refresh': SessionTokens;
+    'POST /api/v1/session/token': SessionTokens;
   }
   type Problem = ImportFaults & {
     code: Code;
@@ -43,6 +78,11 @@ declare namespace Api {
     title: string;
     type: string;
   };
+  interface RevokedExemptions {
+    notes?: Array<string>;
+    phone_number: string;
+    revoked: number;
+  }
   interface ApiKey {
     created_at?: string | null;
     expires_at?: string | null;
@@ -54,11 +94,52 @@ declare namespace Api {
     state: string;
     tenant: string | null;
   }
+  type Registry = RegistrySettings & {
+    active_version: number | null;
+    coverage: Array<CoveredArea>;
+    covers_everywhere: boolean;
+    created_at?: string | null;
+    edition: number;
+    has_key: boolean;
+    id: number;
+    last_sync?: Sync | null;
+    max_age_source: string | null;
+    name: string;
+    next_sync?: string | null;
+    notes?: Array<string>;
+    numbers: number;
+    oldest_list_date: string | null;
+    owner: string | null;
+    relationship_source: string | null;
+    stale_in_days?: number | null;
+    state: string;
+    type: string;
+    uncovered?: Array<string>;
+    versions: Array<Version>;
+  };
+  type Rule = RuleScope & {
+    author: string;
+    created_at?: string | null;
+    description: string;
+    examples?: Array<string>;
+    id: string;
+    pattern: string;
+    type: string;
+  };
   interface RemovedSuppressions {
     kept?: number;
     phone_number: string;
     registry: string;
     removed: number;
+  }
+  interface BackupList {
+    backups: Array<Backup>;
+    change_logs?: Array<ChangeLog>;
+  }
+  interface BackupStatus {
+    location: string | null;
+    problems: Array<string>;
+    recovery_point: string | null;
   }
   interface ClusterShards {
     revision: number;
@@ -79,6 +160,10 @@ declare namespace Api {
     shards_under_replicated: number;
     shards_without_majority: number;
     zone_tolerance?: ZoneTolerance | null;
+  }
+  interface Activity {
+    active_opt_outs: number;
+    hours: Array<HourCounts>;
   }
   interface AuditStatus {
     archived_at: string | null;
@@ -107,37 +192,47 @@ declare namespace Api {
     omissions?: Array<string>;
     records: Array<AuditRecord>;
   }
+  interface TenantCoverage {
+    lists: Array<ListCoverage>;
+  }
+  interface FoundExemptions {
+    cursor: string | null;
+    exemptions: Array<Exemption>;
+  }
+  interface Findings {
+    findings: Array<Finding>;
+    omitted: number;
+  }
+  interface CallingHours {
+    allowed: boolean;
+    mode: string;
+    next_allowed: string | null;
+    places: Array<string>;
+    rule?: string;
+    time_zones: Array<string>;
+    until: string | null;
+    version: string;
+    window?: string;
+  }
   interface Keys {
     keys: Array<ApiKey>;
     revision: number;
+  }
+  interface Policies {
+    closures: Array<Closure>;
+    consent: string;
+    consent_rules: Array<ConsentRule>;
+    defaults: Array<CallDefaults>;
+    holidays: Array<Holiday>;
+    hours: string;
+    hours_rules: Array<HoursRule>;
+    notes: Array<string>;
+    version: string;
   }
   interface Registries {
     registries: Array<Registry>;
     revision: number;
   }
-  type Registry = RegistrySettings & {
-    active_version: number | null;
-    coverage: Array<CoveredArea>;
-    covers_everywhere: boolean;
-    created_at?: string | null;
-    edition: number;
-    has_key: boolean;
-    id: number;
-    last_sync?: Sync | null;
-    max_age_source: string | null;
-    name: string;
-    next_sync?: string | null;
-    notes?: Array<string>;
-    numbers: number;
-    oldest_list_date: string | null;
-    owner: string | null;
-    relationship_source: string | null;
-    stale_in_days?: number | null;
-    state: string;
-    type: string;
-    uncovered?: Array<string>;
-    versions: Array<Version>;
-  };
   interface Syncs {
     next_sync?: string | null;
     registry: string;
@@ -167,17 +262,85 @@ declare namespace Api {
     unknown_rate?: number | null;
     violations_found: number;
   }
+  interface CallViolations {
+    cursor: string | null;
+    omissions: Array<string>;
+    violations: Array<Violation>;
+  }
   interface Reviews {
     cursor: string | null;
     reviews: Array<Review>;
+  }
+  interface TenantSettings {
+    audit: AuditPolicy;
+    brands: Array<string>;
+    campaigns: Array<string>;
+    company_name?: string;
+    declines: Array<string>;
+    edition: number;
+    exemption_sources: Array<ExemptionSource>;
+    holds: Holds;
+    notes: Array<string>;
+    opt_outs_across_campaigns: boolean;
+    require_tenant: boolean;
+    requires: Requires;
+    rollout: Record<string, string>;
+    suspended: string | null;
+    tenant: string;
   }
   interface Suppressions {
     cursor: string | null;
     suppressions: Array<Suppression>;
   }
+  interface Rules {
+    revision: number;
+    rules: Array<Rule>;
+  }
   interface Tenants {
     revision: number;
     tenants: Array<Tenant>;
+  }
+  interface Webhooks {
+    webhooks: Array<Webhook>;
+  }
+  interface DeliveryLog {
+    attempts: Array<DeliveryAttempt>;
+    parked: Array<ParkedEvent>;
+  }
+  interface SessionInfo {
+    authentication_required: boolean;
+    rejection?: string | null;
+    single_sign_on: boolean;
+    user?: SessionUser | null;
+  }
+  interface IdentityProvider {
+    authorization_endpoint: string;
+    end_session_endpoint?: string | null;
+    parameters: Record<string, string>;
+  }
+  interface Tenant {
+    declines?: Array<string>;
+    edition: number;
+    holds: Holds;
+    id: number;
+    name: string;
+    notes?: Array<string>;
+    requires: Requires;
+    suspended?: string;
+  }
+  interface CreatedWebhook {
+    secret?: string;
+    webhook: Webhook;
+  }
+  interface BackupResult {
+    backup: Backup;
+    complete_through?: string;
+    later_changes_through?: string;
+    notes?: Array<string>;
+    replayed_changes?: number;
+    restored_at_revision: number;
+    restored_keys?: number;
+    unconfirmed: boolean;
   }
   interface UploadResult {
     applied: number;
@@ -200,6 +363,24 @@ declare namespace Api {
     total_errors: number;
     total_on_list: number;
     total_unknown: number;
+  }
+  interface Exemption {
+    brand?: string;
+    consent_request?: string;
+    consumer_name?: string;
+    exemption_id?: string;
+    expires_at?: string | null;
+    granted_at?: string;
+    granted_by?: string;
+    ground?: string;
+    notes?: string;
+    phone_number?: string;
+    proof?: string;
+    proof_sha256?: string;
+    purpose?: string;
+    removal?: Removal | null;
+    since?: string;
+    source?: string;
   }
   interface Import {
     added?: number | null;
@@ -270,15 +451,46 @@ declare namespace Api {
     refused_lines: Array<RefusedLine>;
     unchanged: number;
   }
-  interface Tenant {
-    declines?: Array<string>;
-    edition: number;
-    holds: Holds;
-    id: number;
+  interface Webhook {
+    backlog?: number;
+    backlog_since?: string;
+    content_type?: string;
+    delivered: number;
+    failing_since?: string;
+    filter?: EventFilter | null;
+    forward_url?: string;
+    header_names?: Array<string>;
+    kind: string;
+    last_message_at?: string;
+    last_message_outcome?: string;
+    last_refusal?: string;
+    last_refusal_at?: string;
+    missed_events_at?: string;
     name: string;
-    notes?: Array<string>;
-    requires: Requires;
-    suspended?: string;
+    parked?: number;
+    path?: string;
+    problem?: string;
+    refusals?: number;
+    resyncing?: boolean;
+    scope?: string;
+    state: string;
+    url?: string;
+    vicidial?: VicidialSettings | null;
+  }
+  interface DeliveryAttempt {
+    at: string;
+    duration_ms: number;
+    event_id: string;
+    phone_number: string | null;
+    problem: string | null;
+    status: number | null;
+    type: string;
+  }
+  interface SessionTokens {
+    expires_in: number;
+    id_token?: string | null;
+    refresh_token?: string | null;
+    token: string;
   }
   interface ImportFaults {
     bad_lines?: Array<BadLine>;
@@ -290,6 +502,81 @@ declare namespace Api {
   interface Fault {
     detail: string;
     pointer: string;
+  }
+  interface RegistrySettings {
+    accessed_by?: string | null;
+    campaign?: string | null;
+    enabled: boolean;
+    exemption_months: ExemptionMonths;
+    guard: Guard;
+    jurisdiction: string;
+    keep_versions: number;
+    lookup_url?: string | null;
+    max_age_days: number;
+    rate_limit: number;
+    reading: Reading;
+    schedule?: Schedule | null;
+    subscription_account?: string | null;
+    sync_adds: boolean;
+    url?: string | null;
+    waivers: Array<Waiver>;
+  }
+  interface CoveredArea {
+    area: string;
+    file: string;
+    file_sha256: string;
+    list_date: string;
+    numbers: number;
+  }
+  interface Sync {
+    completed_at?: string | null;
+    message: string | null;
+    records_added: number;
+    records_removed: number;
+    records_unchanged: number;
+    started_at?: string | null;
+    status: string;
+    sync_id: string;
+    trigger: string;
+    version: number | null;
+  }
+  interface Version {
+    activated_at?: string | null;
+    active: boolean;
+    age_days?: number | null;
+    areas: number;
+    begun_at?: string | null;
+    coverage?: Array<CoveredArea>;
+    covers_everywhere: boolean;
+    numbers: number;
+    oldest_list_date: string | null;
+    parent: number | null;
+    report?: LoadReport | null;
+    state: string;
+    version: number;
+  }
+  interface RuleScope {
+    global: boolean;
+    tenant?: string | null;
+  }
+  interface Backup {
+    backup_id: string;
+    began_at: string;
+    bytes: number;
+    cluster_id: string;
+    completed_at: string;
+    encrypted_with: string;
+    files: Array<BackupFile>;
+    name: string;
+    problem: string;
+    revision: number;
+    shards: number;
+    software: string;
+    state: string;
+  }
+  interface ChangeLog {
+    cluster_id: string;
+    complete_through: string;
   }
   interface ClusterShard {
     bytes: number;
@@ -359,6 +646,13 @@ declare namespace Api {
     includes_voters: boolean;
     zones: number;
   }
+  interface HourCounts {
+    clear: number;
+    listed: number;
+    opt_outs: number;
+    starts_at: string;
+    unknown: number;
+  }
   interface AuditPolicy {
     hold: string | null;
     keep_calls_days: number;
@@ -386,57 +680,62 @@ declare namespace Api {
     unknown_cause?: string;
     verdict?: string;
   }
-  interface RegistrySettings {
-    accessed_by?: string | null;
-    campaign?: string | null;
-    enabled: boolean;
-    exemption_months: ExemptionMonths;
-    guard: Guard;
-    jurisdiction: string;
-    keep_versions: number;
-    lookup_url?: string | null;
-    max_age_days: number;
-    rate_limit: number;
-    reading: Reading;
-    schedule?: Schedule | null;
-    subscription_account?: string | null;
-    sync_adds: boolean;
-    url?: string | null;
-    waivers: Array<Waiver>;
-  }
-  interface CoveredArea {
-    area: string;
-    file: string;
-    file_sha256: string;
-    list_date: string;
-    numbers: number;
-  }
-  interface Sync {
-    completed_at?: string | null;
-    message: string | null;
-    records_added: number;
-    records_removed: number;
-    records_unchanged: number;
-    started_at?: string | null;
-    status: string;
-    sync_id: string;
-    trigger: string;
-    version: number | null;
-  }
-  interface Version {
-    activated_at?: string | null;
-    active: boolean;
-    age_days?: number | null;
-    areas: number;
-    begun_at?: string | null;
-    coverage?: Array<CoveredArea>;
+  interface ListCoverage {
     covers_everywhere: boolean;
+    days_left?: number | null;
+    expires_at: string | null;
+    inquiry_months: number;
+    jurisdiction: string;
+    max_age_days: number;
     numbers: number;
     oldest_list_date: string | null;
-    parent: number | null;
-    report?: LoadReport | null;
+    purchase_months: number;
+    regions: Array<RegionCoverage>;
+    registry: string;
     state: string;
-    version: number;
+    type: string;
+  }
+  interface Closure {
+    end?: string;
+    id?: string;
+    place: string;
+    reason: string;
+    source?: string;
+    start?: string;
+  }
+  interface ConsentRule {
+    citation: string;
+    effective?: string;
+    id?: string;
+    line_type: string;
+    purpose: string;
+    required: string;
+    source?: string;
+    technology: string;
+  }
+  interface CallDefaults {
+    campaign?: string;
+    channel?: string;
+    purpose?: string;
+    technology?: string;
+  }
+  interface Holiday {
+    citation: string;
+    date: string;
+    name: string;
+    place: string;
+  }
+  interface HoursRule {
+    automated_only?: boolean;
+    citation: string;
+    effective?: string;
+    holidays?: string;
+    id?: string;
+    place: string;
+    saturday?: string;
+    source?: string;
+    sunday?: string;
+    weekdays: string;
   }
   interface RunningSync {
     done: number;
@@ -465,6 +764,7 @@ declare namespace Api {
     note: string;
     omissions: Array<string>;
     opt_outs?: OptOutReport | null;
+    policy_warnings: Record<string, number>;
     safe_harbor: Array<Safeguard>;
     syncs: Array<ReportedSync>;
     undetermined: number;
@@ -515,6 +815,18 @@ declare namespace Api {
     unchanged: number;
     version?: number | null;
   }
+  interface Violation {
+    amended_at: string | null;
+    amendment_record: string | null;
+    call_id: string;
+    call_record: string;
+    called_at: string;
+    check_record: string | null;
+    kind: string;
+    phone_number: string;
+    reasons: Array<string>;
+    verdict: string;
+  }
   interface Review {
     phone_number: string;
     received_at: string;
@@ -522,6 +834,17 @@ declare namespace Api {
     scope: string;
     source: string;
     text: string;
+  }
+  interface ExemptionSource {
+    imported_on: string;
+    max_age_days: number;
+    name: string;
+    overdue: boolean;
+  }
+  type Holds = Everything | Record<string, Areas>;
+  interface Requires {
+    federal: boolean;
+    registries: Record<string, Areas>;
   }
   interface Suppression {
     added_at?: string;
@@ -541,6 +864,20 @@ declare namespace Api {
     source?: string;
     suppression_id?: string;
   }
+  interface ParkedEvent {
+    event_id: string;
+    parked_at: string;
+    phone_number: string | null;
+    problem: string | null;
+    type: string;
+  }
+  interface SessionUser {
+    name: string;
+    name_is_enforced: boolean;
+    permissions: Array<string>;
+    roles: Array<string>;
+    tenants: Array<string>;
+  }
   interface UploadColumn {
     meaning: string;
     name: string;
@@ -552,9 +889,12 @@ declare namespace Api {
   interface Answer {
     call_id?: string | null;
     checked_at?: string | null;
+    consent?: ConsentCheck | null;
     error?: string | null;
     evidence: Array<Evidence>;
     exemption?: LiftingExemption | null;
+    hours?: CallingHours | null;
+    list_verdict?: string | null;
     may_call: boolean;
     missing?: Array<MissingList>;
     notes?: Array<string>;
@@ -565,6 +905,12 @@ declare namespace Api {
     sources: Array<string>;
     unknown_cause?: string;
     verdict?: string | null;
+  }
+  interface Removal {
+    reason?: string;
+    removed_at?: string;
+    removed_by?: string;
+    request_id?: string | null;
   }
   interface AreaChange {
     after: number;
@@ -614,32 +960,16 @@ declare namespace Api {
     error: string;
     line: number;
   }
-  type Holds = Everything | Record<string, Areas>;
-  interface Requires {
-    federal: boolean;
-    registries: Record<string, Areas>;
+  interface EventFilter {
+    event_types?: Array<string>;
+    phone_patterns?: Array<string>;
+    providers?: Array<string>;
+    severities?: Array<string>;
   }
-  interface ReplicaMove {
-    bytes: number;
-    from: number;
-    shard: number;
-    to: number;
-  }
-  interface ClusterReplica {
-    node: number;
-    state: string;
-  }
-  interface Evidence {
-    file?: string;
-    file_sha256?: string;
-    lifted?: boolean;
-    list_date?: string;
-    listed: boolean;
-    registry?: string;
-    rule?: string;
-    rule_id?: string;
-    suppression_id?: string;
-    version?: number;
+  interface VicidialSettings {
+    campaign_id?: string;
+    country_code?: string;
+    remove_released?: boolean;
   }
   interface ExemptionMonths {
     inquiry: number;
@@ -677,17 +1007,40 @@ declare namespace Api {
     processed: number;
     unchanged: number;
   }
-  interface Violation {
-    amended_at: string | null;
-    amendment_record: string | null;
-    call_id: string;
-    call_record: string;
-    called_at: string;
-    check_record: string | null;
-    kind: string;
-    phone_number: string;
-    reasons: Array<string>;
-    verdict: string;
+  interface BackupFile {
+    bytes: number;
+    entries: number;
+    name: string;
+    numbers: number;
+    sha256: string;
+  }
+  interface ReplicaMove {
+    bytes: number;
+    from: number;
+    shard: number;
+    to: number;
+  }
+  interface ClusterReplica {
+    node: number;
+    state: string;
+  }
+  interface Evidence {
+    file?: string;
+    file_sha256?: string;
+    lifted?: boolean;
+    list_date?: string;
+    listed: boolean;
+    registry?: string;
+    rule?: string;
+    rule_id?: string;
+    suppression_id?: string;
+    version?: number;
+  }
+  interface RegionCoverage {
+    current: Array<string>;
+    expired: Array<string>;
+    missing: Array<string>;
+    region: string;
   }
   interface AuditGap {
     cause: string;
@@ -721,11 +1074,19 @@ declare namespace Api {
     requirement: string;
     state: string;
   }
-  interface Removal {
-    reason?: string;
-    removed_at?: string;
-    removed_by?: string;
-    request_id?: string | null;
+  type Everything = "everything";
+  type Areas = All | SomeAreas;
+  interface ConsentCheck {
+    allowed: boolean;
+    channel?: string;
+    line_type: string;
+    mode: string;
+    purpose?: string;
+    recorded: string;
+    required: string;
+    rule?: string;
+    technology?: string;
+    version: string;
   }
   interface LiftingExemption {
     ground: string;
@@ -745,8 +1106,6 @@ declare namespace Api {
     at?: string;
     phone_number: string;
   }
-  type Everything = "everything";
-  type Areas = All | SomeAreas;
   type Area = string;
   type All = "all";
   type SomeAreas = Array<Area>;

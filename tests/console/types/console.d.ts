@@ -83,7 +83,7 @@ interface Upload {
   /** What a row is. */
   noun: string;
   accepts: string;
-  fields: unknown;
+  fields: () => unknown;
   send: (file: File, fields: Fields, more: Query, signal: AbortSignal) => Promise<Api.UploadResult>;
   /** A link to what comes after the import. */
   next: unknown;

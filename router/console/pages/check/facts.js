@@ -4,7 +4,7 @@ import { clock, date, formatted, listed, time } from '../../format.js';
 import { icon } from '../../icons.js';
 import { placeName } from '../../places.js';
 import { hint, html, link } from '../../ui.js';
-import { BASES, listName, reasonText, sentence, TECHNOLOGIES } from '../../words.js';
+import { BASES, listName, reasonText, ruleText, sentence, TECHNOLOGIES } from '../../words.js';
 
 /** @typedef {[tone: Tone, text: unknown, detail?: unknown]} Fact */
 
@@ -77,10 +77,8 @@ function policies({ hours, consent, verdict }) {
   const facts = [];
   if (hours?.allowed) facts.push(['', 'Within calling hours', hours.until && ['Until ', time(hours.until)]]);
   if (hours && !hours.allowed) {
-    const next = hours.next_allowed
-      ? ['Calling hours open ', time(hours.next_allowed), '.']
-      : 'No time to call is in sight.';
-    facts.push(['warn', sentence(hours.rule ?? 'outside calling hours'), next]);
+    const next = hours.next_allowed ? ['Calling hours open ', time(hours.next_allowed), '.'] : 'Until further notice.';
+    facts.push(['warn', ruleText(hours.rule ?? 'outside calling hours'), next]);
   }
   if (consent && !consent.allowed) {
     const how = consent.technology

@@ -25,7 +25,7 @@ function send(file, fields, more, signal) {
 
 /** @param {Page} page @param {() => void} changed */
 export function exemptionImporter(page, changed) {
-  const fields = [
+  const fields = () => [
     field('System that the file is from', 'source', { value: 'CRM', required: true }),
     nameField(),
     moreOptions(

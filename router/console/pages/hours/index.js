@@ -99,7 +99,7 @@ export default function hours(page) {
       card(
         'How you call',
         ownDefaults(it)?.technology
-          ? it.notes.map((text) => note('warn', sentence(text)))
+          ? it.notes.map((text) => note(text.includes('wireless') ? '' : 'warn', sentence(text)))
           : note(
               'warn',
               'Until you save how you call, dnc assumes prerecorded sales calls, which need written consent.',

@@ -11,6 +11,7 @@ import { patchPolicies } from './settings.js';
 /** "08:00-21:00" as "8 AM–9 PM". @param {string | undefined} text */
 function windowOf(text = '') {
   if (text === 'closed') return 'No calls';
+  if (text === '00:00-24:00') return 'All day';
   return text
     .replace('-', '–')
     .replace(

@@ -37,7 +37,9 @@ function send({ files, query }, more, options = {}) {
 
 /** A first load has no earlier version that the router could compare it with. @param {Api.Import} found @param {string} type */
 function implausibility({ areas }, type) {
-  const small = areas.filter((it) => type === 'federal' && !it.before && it.after < PLAUSIBLE_NUMBERS);
+  // The row without an area code is the total.
+  const parts = areas.some((it) => it.area) ? areas.filter((it) => it.area) : areas;
+  const small = parts.filter((it) => type === 'federal' && !it.before && it.after < PLAUSIBLE_NUMBERS);
   const counts = small.map(
     (it) => `${some(it.after, 'number')} for ${it.area ? `area code ${it.area}` : 'the whole country'}`,
   );
@@ -51,7 +53,7 @@ function findings(found, type) {
   const { rejects, rejects_left_out: leftOut, failed } = found;
   const doubt = implausibility(found, type);
   const areas = table('Changes by area code', found.areas, {
-    'Area code': (it) => [it.area ?? 'all', ' ', it.stopped ? badge('warn', 'exceeds the safety limit') : ''],
+    'Area code': (it) => [it.area ?? 'Total', ' ', it.stopped ? badge('warn', 'exceeds the safety limit') : ''],
     'Numbers now': (it) => count(it.before),
     'After loading': (it) => count(it.after),
   });

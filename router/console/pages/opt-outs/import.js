@@ -67,7 +67,7 @@ export function optOutImporter(page, changed) {
     const options = fileRequest(file, { ...query, added_by: recordedName(fields), ...more });
     return call('POST /api/v1/dnc/suppression/upload', { ...options, signal });
   }
-  const fields = [
+  const fields = () => [
     field('Reason, for rows without one', 'reason', { value: 'Earlier opt-out', required: true }),
     nameField(),
     moreOptions(

@@ -14,19 +14,18 @@ const MARKS = { critical: ['bad', 'ban'], warning: ['warn', 'alert'], info: ['',
 /** The page that fixes a finding, by the start of its code. @type {[RegExp, string, string][]} */
 const FIXES = [
   [/^list_held/, 'Review it', '#/lists'],
-  [/^list_/, 'Upload the list', '#/lists'],
+  [/^(list_|line_type_)/, 'Upload the list', '#/lists'],
   [/^state_list/, 'Add state lists', '#/lists'],
   [/^(registry_|sync_|waiver)/, 'Go to DNC lists', '#/lists'],
-  [/^webhook_/, 'Go to Webhooks', '#/webhooks'],
+  [/^(webhook_|inbound_)/, 'Go to Webhooks', '#/webhooks'],
   [/^key_/, 'Go to API keys', '#/keys'],
   [/^tenant_/, 'Go to Tenants', '#/tenants'],
+  [/^closure_/, 'Go to Calling hours', '#/hours'],
   [/backup/, 'Go to Backups', '#/backups'],
-  [/^exemption/, 'Import a new file', '#/exemptions/import'],
-  [/^(polic|consent|hours|closure)/, 'Go to Calling hours', '#/hours'],
   [/^(cluster_|certificate|archive_|audit_)/, 'Go to Operations', '#/operations'],
 ];
 
-const isAboutList = (/** @type {Api.Finding} */ it) => /^(list_|registry_|sync_|waiver)/.test(it.code);
+const isAboutList = (/** @type {Api.Finding} */ it) => /^(list_|line_type_|registry_|sync_|waiver)/.test(it.code);
 
 /** A cluster-wide user gets the findings of all tenants. @param {Api.Finding[]} all @param {Api.ListCoverage[]} lists */
 export const ofThisTenant = (all, lists) =>
@@ -68,6 +67,11 @@ function describe({ code, message, fix }, list) {
     return [
       'A state DNC list is missing',
       `You cover ${listed(states)}, where the state keeps its own list. Load it before you call there.`,
+    ];
+  if (code.startsWith('closure'))
+    return [
+      'A closure does not stop your dialer',
+      'Agents are warned, but calls outside calling hours are not set to be blocked.',
     ];
   if (code === 'backup_off') return ['Automatic backups are off', 'If the servers are lost, so are your opt-outs.'];
   const [title, ...rest] = sentence(message).split(': ');

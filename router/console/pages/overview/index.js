@@ -79,7 +79,7 @@ export default function overview(page) {
     return { lists, settings, findings: ofThisTenant(all.findings, lists) };
   });
   const counts = page.poll(15, (signal) => call('GET /api/v1/dnc/activity', { signal }));
-  const steps = may('dnc:write') ? page.load(progress) : undefined;
+  const steps = may('dnc:write') ? page.poll(30, progress) : undefined;
   const charts = activity(page, counts);
   const records = may('compliance:read') ? compliance(page) : undefined;
 

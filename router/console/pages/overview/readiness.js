@@ -5,7 +5,7 @@ import { listed, some, time } from '../../format.js';
 import { placeName } from '../../places.js';
 import { may } from '../../session.js';
 import { html, status } from '../../ui.js';
-import { sentence } from '../../words.js';
+import { ruleText } from '../../words.js';
 import { areaCodes, regionsWith } from '../lists/age.js';
 
 /** @typedef {{ region: string, hours: Api.CallingHours }} StateHours */
@@ -33,9 +33,10 @@ export async function hoursByState(signal, lists) {
 /** @param {StateHours[]} closed */
 function closedText(closed) {
   const opens = closed.flatMap(({ hours }) => hours.next_allowed ?? []).sort()[0];
-  const why = closed.length === 1 && closed[0].hours.rule ? ` ${sentence(closed[0].hours.rule)}` : '';
-  return html`<p>Calling hours are closed in ${listed(closed.map((it) => placeName(it.region)))}.${why}
-    ${opens ? [closed.length > 1 ? 'The first of them opens ' : 'They open ', time(opens), '.'] : ''}</p>`;
+  const rule = closed.length === 1 && closed[0].hours.rule;
+  const where = listed(closed.map((it) => placeName(it.region)));
+  return html`<p>${rule && rule.startsWith(closed[0].region) ? ruleText(rule) : `Calling hours are closed in ${where}.`}
+    ${opens ? [closed.length > 1 ? 'The first of them opens ' : 'Calling hours open ', time(opens), '.'] : ''}</p>`;
 }
 
 /**
@@ -44,7 +45,7 @@ function closedText(closed) {
  */
 export function readiness({ lists, findings, settings }, hours) {
   const has = (/** @type {string[]} */ codes) =>
-    findings.some((it) => codes.includes(it.code) && it.severity === 'critical');
+    findings.some((it) => codes.includes(it.code) && it.severity !== 'info');
   const areas = national(lists).flatMap((list) => areaCodes(list, 'current'));
   const no = (/** @type {string} */ why) => status('bad', 'ban', "You can't call right now", html`<p>${why}</p>`);
   if (settings.suspended) return no(`Your account is suspended: ${settings.suspended}.`);

@@ -57,7 +57,7 @@ export default function start(page) {
   let open;
   /** @type {Record<string, boolean>} */
   let done = {};
-  const state = page.load(async (signal) => {
+  const state = page.poll(15, async (signal) => {
     done = await progress(signal);
     open ??= STEPS.findIndex(({ id }) => !done[id]);
     return done;
