@@ -1,5 +1,6 @@
 // The API's names and messages, in a call center's words.
 
+import { timeText } from './format.js';
 import { placeName, stateName } from './places.js';
 
 /** @type {Record<string, { name: string, about: string }>} */
@@ -86,6 +87,7 @@ const LABELS = [
   [/`?(--)?csv[-_]column`?/g, '“Phone columns”'],
   [/^phone_number:/, 'Phone number:'],
   [/list of type (wireless_blocks|ported_to)[\w, ]*/, 'list of line types. You can add them under DNC lists'],
+  [/; run `dnc tenant update \S+ --subscribe.*/, '. To subscribe it, select Lists'],
   [/^since:/, 'Date:'],
   [/^requested_at:/, 'Request date:'],
   [/^added_by:/, 'Your name:'],
@@ -106,9 +108,12 @@ const LABELS = [
 /** The rule that closes the calling hours, with its place by name. @param {string} rule */
 export const ruleText = (rule) => sentence(rule.replace(/^[A-Z]{2}(-[A-Z]{2})?\b/, placeName));
 
-/** A message of the API as a sentence, without flags and shell commands. @param {string} message */
+/** A message of the API as a sentence, without flags and shell commands, and with local times. @param {string} message */
 export function sentence(message) {
-  const text = LABELS.reduce((text, [pattern, label]) => text.replace(pattern, label), message.trim());
+  const text = LABELS.reduce((text, [pattern, label]) => text.replace(pattern, label), message.trim()).replace(
+    /\d{4}-\d\d-\d\dT\d\d:\d\d:[\d.]+Z/g,
+    timeText,
+  );
   // A leading file name keeps its case.
   const capitalized = /^\S*\.\w/.test(text) ? text : text.charAt(0).toUpperCase() + text.slice(1);
   return text && !/[.?!]$/.test(text) ? `${capitalized}.` : capitalized;

@@ -14,7 +14,7 @@ import { suite } from './support/suite.js';
 
 const { SCREENSHOTS, ALL_SCREENSHOTS } = process.env;
 /** The images in the manual. */
-const MANUAL = ['overview', 'start', 'lookup', 'scrub', 'lists', 'exemptions', 'hours', 'evidence', 'integrations'];
+const MANUAL = ['overview', 'start', 'check', 'scrub', 'lists', 'exemptions', 'hours', 'evidence', 'integrations'];
 const AREAS = '201 202 203 212 213 214 305 312 404 415 512 551 609 617 646 702 718 732 908 973'.split(' ');
 const numbers = (each, areas = AREAS) =>
   areas.flatMap((area) => Array.from({ length: each }, (_, at) => `${area}555${String(100 + at).padStart(4, '0')}`));
@@ -122,7 +122,7 @@ async function assertLooksRight(tab, picture) {
     all.filter((it) => it.scrollWidth > it.clientWidth).map((it) => it.ariaLabel),
   );
   assert.deepEqual(scrolling, [], 'no table hides columns on a phone');
-  if (SCREENSHOTS && picture === 'lookup') await shoot(SCREENSHOTS, 'phone');
+  if (SCREENSHOTS && picture === 'check') await shoot(SCREENSHOTS, 'phone');
 }
 
 /** The first pages are those of an empty cluster. */
@@ -166,7 +166,7 @@ looks('menu', '#/rules', async (tab) => {
   await tab.getByRole('link', { name: 'Evidence' }).waitFor();
 });
 
-looks('lookup', '#/lookup', async (tab) => {
+looks('check', '#/lookup', async (tab) => {
   await lookedUp('(201) 555-0105', 'LISTED')(tab);
   await sees(tab, 'Taken by agent-7');
 });

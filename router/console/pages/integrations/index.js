@@ -63,7 +63,7 @@ export function connector(page, changed) {
   const tested = (it) =>
     note(
       it.verdict === 'CLEAR' ? 'good' : 'warn',
-      html`<b>${it.verdict === 'CLEAR' ? 'The call would be placed.' : 'The call would be blocked.'}</b> ${recipe.name} gets <code>${it[recipe.reply]}</code> `,
+      html`<b>${it.verdict === 'CLEAR' ? 'The call would be placed.' : 'The call would be blocked.'}</b> ${recipe.name} gets <code>${it[recipe.reply]}</code>. `,
       it.verdict === 'CLEAR' ? '' : link('See why', '#/lookup', { handover: number }),
     );
   let number = '';

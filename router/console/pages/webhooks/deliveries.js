@@ -9,6 +9,7 @@ import { badge, button, cardWith, empty, hint, note, row, shown, table } from '.
 const EVENTS = {
   'dnc.number.suppressed': 'Opt-out added',
   'dnc.number.released': 'Opt-out removed',
+  'dnc.review.needed': 'Reply needs review',
   'dnc.webhook.test': 'Test',
 };
 const eventOf = (/** @type {{ type: string }} */ { type }) =>
