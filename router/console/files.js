@@ -20,6 +20,10 @@ export function download(name, route, options) {
   });
 }
 
+/** Whether `given` replaces files of other names, whose options must not carry over. @param {File[]} files @param {File[]} given */
+export const areOthers = (files, given) =>
+  files.length > 0 && files.map((it) => it.name).join() !== given.map((it) => it.name).join();
+
 /**
  * A place to drop files on, or to choose them. It must be inside a form.
  * @param {string} text @param {File[]} files @param {(files: File[], form: HTMLFormElement) => void} take

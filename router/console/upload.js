@@ -1,7 +1,7 @@
 // Importing a file of opt-outs, exemptions or calls. Only what a preview has shown is imported, with the same settings.
 
 import { Failure } from './api.js';
-import { dropZone, save } from './files.js';
+import { areOthers, dropZone, save } from './files.js';
 import { count, some } from './format.js';
 import { button, form, hint, html, note, outcome, primary, row, table, valuesOf } from './ui.js';
 import { sentence } from './words.js';
@@ -15,8 +15,16 @@ export const fileRequest = (body, query) => ({
   seconds: 3600,
 });
 
+/** Empties the fields under More options, which describe one file. @param {HTMLFormElement} element */
+function resetOptions(element) {
+  for (const it of element.querySelectorAll('details :is(input, select)')) {
+    if (it instanceof HTMLSelectElement) it.selectedIndex = 0;
+    else Object.assign(it, it.matches('[type=checkbox]') ? { checked: false } : { value: '' });
+  }
+}
+
 /** @param {Page} page @param {Upload} upload @param {() => void} changed */
-export function importer(page, { noun, accepts, fields, send, next }, changed) {
+export function importer(page, { noun, accepts, fields, send, next, isStrict }, changed) {
   /** @type {File[]} */
   let files = [];
   /** @type {HTMLFormElement} */
@@ -24,11 +32,16 @@ export function importer(page, { noun, accepts, fields, send, next }, changed) {
 
   const preview = page.task(async (signal) => {
     if (files.length !== 1) throw new Failure('Choose one file at a time.');
-    return send(files[0], valuesOf(element), { dry_run: true }, signal);
+    return send(files[0], valuesOf(element), { dry_run: true }, signal).catch((/** @type {Failure} */ error) => {
+      // Only the labels of fields are in curly quotes.
+      if (error.message.includes('“')) element.querySelector('details')?.setAttribute('open', '');
+      throw error;
+    });
   });
   const importing = page.task(async (signal) => {
     const result = await send(files[0], valuesOf(element), {}, signal).finally(changed);
     files = [];
+    resetOptions(element);
     preview.clear();
     return result;
   });
@@ -40,6 +53,7 @@ export function importer(page, { noun, accepts, fields, send, next }, changed) {
 
   /** @param {File[]} given @param {HTMLFormElement} form */
   function take(given, form) {
+    if (areOthers(files, given)) resetOptions(form);
     [files, element] = [given, form];
     showPreview();
   }
@@ -49,6 +63,17 @@ export function importer(page, { noun, accepts, fields, send, next }, changed) {
     notes.map((it) => hint(sentence(it))),
     table('Rows with problems', lines, { Line: (it) => it.line, Problem: (it) => sentence(it.error) }),
     rejects ? row(button('Download these rows', () => save(`rejected-${noun}s.csv`, rejects))) : '',
+  ];
+
+  /** @param {Api.UploadResult} it */
+  const refused = (it) => [
+    note(
+      'bad',
+      html`<b>This file cannot be imported: it has ${some(it.rejected, 'invalid row')}.</b>`,
+      ' Correct or delete the rows below in your file, then drop it here again.',
+    ),
+    // That note repeats the table.
+    remarks({ ...it, notes: it.notes.filter((text) => !text.startsWith('nothing was sent')) }),
   ];
 
   /** @param {Api.UploadResult} it */
@@ -88,7 +113,7 @@ export function importer(page, { noun, accepts, fields, send, next }, changed) {
       fields(),
       files.length && !preview.value && !preview.busy ? row(primary('Preview', showPreview)) : '',
     )}</div>`,
-    outcome(preview, previewed),
+    outcome(preview, (it) => (isStrict && it.rejected ? refused(it) : previewed(it))),
     outcome(importing, imported),
   ];
 }

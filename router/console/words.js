@@ -84,6 +84,27 @@ export function listName({ registry = '', type, jurisdiction }) {
 
 /** The labels of the fields that the API's messages call by a parameter or a flag. @type {[RegExp, string][]} */
 const LABELS = [
+  [/pass (the parameter |--)column "requested_at=(.*)"/, 'enter $2 in “Request date column” under More options'],
+  [
+    /delete each of these columns or skip it with \S+/,
+    'choose the meaning of each column under “More options”, and select Preview',
+  ],
+  [
+    /(the parameter |--)ground or a ground column needs a since column.*/,
+    'the date columns already say what happened. Set “Dates in the file are” to “As the columns say”, and delete any basis column',
+  ],
+  [
+    /specify them \(dnc import --covers\), or .*--everywhere\)/,
+    'enter them in “Area codes covered”, or select “Covers all area codes”',
+  ],
+  [/; to add to a partner, litigation or wireless list instead of replacing it, use dnc import --add/, ''],
+  [/grant this exemption individually with `force` \([^)]*\)/, 'ask the person who runs dnc to force this exemption'],
+  [/pass (--force|force=true) if this is intended/, 'if this is intended, ask the person who runs dnc to force it'],
+  [/[^.;]*send it again with withdrawals_only=true/, ''],
+  [/use replace=true/, 'revoke it under Exemptions'],
+  [/(the parameter |--)column: (?=the file has no column)/, ''],
+  [/(?<=csv_column) \(--csv-column[^)]*\)/, ''],
+  [/the list in registry federal\b/, 'the National DNC list'],
   [/`?(--)?csv[-_]column`?/g, '“Phone columns”'],
   [/^phone_number:/, 'Phone number:'],
   [/list of type (wireless_blocks|ported_to)[\w, ]*/, 'list of line types. You can add them under DNC lists'],
@@ -95,7 +116,7 @@ const LABELS = [
   [/`?--covers`?|`covers`/g, '“Area codes covered”'],
   [/`?--everywhere`?|`everywhere`/g, '“Covers all area codes”'],
   [/`?(--)?default[-_]country`?/g, '“Default country code”'],
-  [/(the parameter |--)ignore[-_]column|`ignore_column`/g, '“Columns to ignore”'],
+  [/(the parameter |--)ignore[-_]column|`?\bignore_column\b`?/g, '“Columns to ignore”'],
   [/(the parameter |--)column\b/g, '“Column meanings”'],
   [/--(basis|ground)\b/g, '“Dates in the file are”'],
   [/--time-zone |time_zone=/g, ''],

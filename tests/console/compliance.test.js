@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 
-import { answer, choose, downloaded, drop, fill, go, press, rowOf, sees } from './support/browser.js';
+import { answer, choose, downloaded, drop, fill, go, lookUp, press, rowOf, sees } from './support/browser.js';
 import { day, until } from './support/cluster.js';
 import { suite } from './support/suite.js';
 
@@ -108,7 +108,7 @@ test(
     const buffer = Buffer.from('\ufeffLandline\tSMS\tWhen\n2015550135\t(201) 555-0136\t3/25/2020\n', 'utf16le');
     await tab.locator('.drop input').setInputFiles({ name: 'opt-outs.txt', mimeType: 'text/plain', buffer });
     await rowOf(tab, 'Columns', 'SMS', 'phone numbers').waitFor();
-    await tab.getByText('More options').click();
+    // The first file's error named a field, which opened More options.
     await fill(tab, { 'Request date column': 'When' });
     await press(tab, 'Preview');
     await rowOf(tab, 'Columns', 'When', 'stored as requested at').waitFor();
@@ -145,6 +145,85 @@ test(
     await choose(tab, 'Show', 'true');
     await press(tab, 'Search');
     await rowOf(tab, 'Exemptions', '(201) 555-0101', 'Ended', 'refunded').waitFor();
+  },
+);
+
+test("an import's options do not apply to the next file", '#/opt-outs/import', async (tab) => {
+  await tab.getByText('More options').click();
+  await fill(tab, { ...ADA, 'Phone columns': 'Phone' });
+  await drop(tab, 'first.csv', 'Phone,Date\n2015550180,3/25/2020\n');
+  await sees(tab, 'enter Date in “Request date column”');
+  await press(tab, 'Import');
+  await sees(tab, 'Imported 1 opt-out.');
+  await drop(tab, 'second.csv', 'Phone,Cell\n2015550181,2015550182\n');
+  await sees(tab, '2 opt-outs to import');
+});
+
+test(
+  "unknown columns of a customer file get a meaning, and a file with an invalid row isn't offered for import",
+  '#/exemptions/import',
+  async (tab) => {
+    const valid = `Customer,Phone,Last Purchase\nAl,2015550185,${day(30)}\n`;
+    async function preview(text) {
+      await drop(tab, 'customers.csv', text);
+      await sees(tab, 'choose the meaning of each column');
+      await choose(tab, 'Column “Customer”', 'ignore');
+      await choose(tab, 'Column “Last Purchase”', 'purchase_date');
+      await press(tab, 'Preview');
+    }
+    await fill(tab, ADA);
+    await preview(`${valid}Bo,2015550186,\n`);
+    await sees(tab, 'This file cannot be imported: it has 1 invalid row. Correct or delete');
+    assert.equal(await tab.getByRole('button', { name: 'Import', exact: true }).count(), 0);
+
+    await preview(valid);
+    await press(tab, 'Import');
+    await sees(tab, 'Imported 1 exemption.');
+    assert.equal(await tab.getByRole('combobox', { name: /^Column/ }).count(), 0);
+  },
+  { failing: /400/ },
+);
+
+test('a scrub says when calls may need consent that it did not filter for', '#/scrub', async (tab) => {
+  await drop(tab, 'leads.csv', 'Phone\n2015550187\n');
+  for (const [technology, warnings] of [
+    ['', 0],
+    ['autodialer', 1],
+  ]) {
+    await choose(tab, 'How you call', technology);
+    await press(tab, 'Scrub');
+    await sees(tab, 'The scrub is complete');
+    assert.equal(await tab.getByText('not filtered for consent').count(), warnings);
+    assert.equal(await tab.getByRole('link', { name: 'Change the consent setting' }).count(), warnings);
+  }
+});
+
+test(
+  "a check's warnings are in the history, and no reported calls is not zero violations",
+  '#/rules',
+  async (tab, cluster) => {
+    const { closures } = await cluster.api('PATCH', '/dnc/policies', {
+      add_closures: [{ place: 'US-NJ', reason: 'Flood' }],
+    });
+    await tab.goto(`${cluster.url}/#/lookup`);
+    await tab.getByText('More options').click();
+    await choose(tab, 'How you call', 'autodialer');
+    await lookUp(tab, '2015550188');
+    await sees(tab, 'Do not call now: this area is closed to calls.');
+    await cluster.api('PATCH', '/dnc/policies', { remove: [closures[0].id] });
+    await until(
+      'the check is archived',
+      async () => (await cluster.api('GET', '/dnc/audit/records?phone_number=2015550188')).records.length,
+    );
+
+    await tab.getByRole('link', { name: 'Evidence for this number' }).click();
+    await rowOf(tab, 'Records', 'with a warning: NOT NOW, NO CONSENT', 'Flood', 'No consent on record').waitFor();
+    assert.equal(await tab.getByLabel('From', { exact: true }).inputValue(), '');
+    assert.equal(await tab.getByLabel("Consumer's time zone").inputValue(), 'America/New_York');
+    await press(tab, 'Prepare evidence');
+    await sees(tab, 'No calls to this number were reported');
+    assert.doesNotMatch(await tab.innerText('main'), /0 violations/);
+    assert.doesNotMatch(await downloaded(tab, 'Download the evidence file'), /\b1970\b/);
   },
 );
 

@@ -104,6 +104,29 @@ test('a first federal load that is too small is not loaded without a confirmatio
   assert.equal(await cluster.verdict('2125550150'), 'UNKNOWN');
 });
 
+test('a truncated download cannot be loaded, however many invalid rows come first', '#/lists', async (tab) => {
+  const valid = Array.from({ length: 500 }, (_, at) => `312,${5551000 + at}\n`).join('');
+  for (const invalid of [0, 200]) {
+    await drop(tab, `${day()}_312_A.txt`, `${valid}${'312,x\n'.repeat(invalid)}${valid}312,55`);
+    await sees(tab, `numbers read, ${invalid + 1} invalid row`);
+    await sees(tab, 'The download is incomplete. Download the file again.');
+    assert.equal(await tab.getByRole('button', { name: /^Load/ }).count(), 0);
+  }
+});
+
+test('a preview says that a national file is too old', '#/lists', async (tab) => {
+  await drop(tab, `${day(50)}_617_A.txt`, '617,5550100\n');
+  await sees(tab, 'More than 31 days old');
+});
+
+test('the overview does not say yes until the company has said how it calls', '#/rules', async (tab) => {
+  await tab.route('**/dnc/policies', async (route) =>
+    route.fulfill({ json: { ...(await (await route.fetch()).json()), defaults: [] } }),
+  );
+  await go(tab, 'Overview');
+  await sees(tab, 'Finish setup before you call');
+});
+
 test(
   'a dropped file is previewed, gives its invalid rows, loads and is rolled back',
   '#/rules',

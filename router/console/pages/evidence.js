@@ -2,9 +2,9 @@
 
 import { call } from '../api.js';
 import { download, save } from '../files.js';
-import { date, day, phone, some, time, words, ZONE } from '../format.js';
+import { date, phone, some, time, words } from '../format.js';
 import { TIME_ZONES } from '../places.js';
-import { takeHandover } from '../session.js';
+import { may, takeHandover } from '../session.js';
 import {
   button,
   card,
@@ -14,6 +14,7 @@ import {
   form,
   hint,
   html,
+  link,
   note,
   outcome,
   primary,
@@ -23,32 +24,67 @@ import {
   submit,
   table,
 } from '../ui.js';
-import { BASES, listName, reasonText, sentence } from '../words.js';
+import { BASES, listName, reasonText, ruleText, sentence } from '../words.js';
 import { auditStatus, auditWarnings } from './audit.js';
 
+/** What the calling hours and consent had against a check or a call, even if they only warned. @param {Record<string, string>} details */
+const warningsOf = ({ hours, hours_rule: rule, consent }) =>
+  [
+    hours === 'broken' && (rule ? ruleText(rule).replace(/\.$/, '') : reasonText('outside_hours')),
+    hours === 'doubtful' && 'May have been outside calling hours',
+    consent === 'broken' && reasonText('no_consent'),
+    consent === 'doubtful' && 'May have needed consent',
+  ].filter(Boolean);
+
 /** A verdict here is from the past, so it has no color. @param {Api.AuditRecord} it */
-const eventOf = (it) => (it.verdict ? `Checked: was ${it.verdict}` : sentence(words(it.event)).slice(0, -1));
+function eventOf({ event, verdict, details = {} }) {
+  if (!verdict) return sentence(words(event)).slice(0, -1);
+  const warned = [details.hours === 'broken' && 'NOT NOW', details.consent === 'broken' && 'NO CONSENT'].filter(
+    Boolean,
+  );
+  return `Checked: was ${verdict}${verdict === 'CLEAR' && warned.length ? `, with a warning: ${warned.join(', ')}` : ''}`;
+}
+
+/** The number's time zone, or nothing if the user must choose it. @param {Query} query @param {AbortSignal} signal */
+async function zoneOf({ phone_number: number }, signal) {
+  if (!may('dnc:check')) return undefined;
+  const options = { path: { phone: String(number) }, signal };
+  return (await call('GET /api/v1/dnc/hours/{phone}', options).catch(() => undefined))?.time_zones[0];
+}
+
+/** @param {string | undefined} zone @returns {Choice[]} */
+const zoneChoices = (zone) => [
+  ['', 'Choose one'],
+  // Browsers list some zones under an older name.
+  ...(zone && !TIME_ZONES.some(([name]) => name === zone) ? [zone] : []),
+  ...TIME_ZONES,
+];
 
 /** @param {Api.AuditRecord} it */
 function detailsOf({ reasons = [], evidence = [], details = {}, checked_by: checker, key }) {
   const lists = evidence.filter((it) => it.version).map((it) => `${listName(it)} of ${date(it.list_date)}`);
   const by = details.added_by || details.removed_by || details.granted_by || checker || key;
   const what = [
-    ...reasons.map(reasonText),
+    ...reasons.filter((it) => !(it.endsWith('outside_hours') && details.hours === 'broken')).map(reasonText),
+    ...warningsOf(details),
     details.reason,
     BASES[details.ground],
     details.verdict && `Was ${details.verdict}`,
   ];
-  return [what.filter(Boolean).join('; '), hint([by && `By ${by}`, ...lists].filter(Boolean).join(' · '))];
+  return [
+    [...new Set(what)].filter(Boolean).join('; '),
+    hint([by && `By ${by}`, ...lists].filter(Boolean).join(' · ')),
+  ];
 }
 
 /** @param {Page} page */
 export default function evidence(page) {
-  const first = { phone_number: phone(takeHandover()), from: day(90) };
+  const first = { phone_number: phone(takeHandover()) };
   const log = auditStatus(page);
   const history = page.task(async (signal, /** @type {Query} */ query) => ({
     query,
     ...(await call('GET /api/v1/dnc/audit/records', { query, signal, seconds: 60 })),
+    zone: await zoneOf(query, signal),
   }));
   const proving = page.task((signal, /** @type {string} */ id) =>
     download(`proof-${id.replace(':', '-')}.json`, 'GET /api/v1/dnc/audit/records/{id}/proof', {
@@ -62,7 +98,10 @@ export default function evidence(page) {
     return [
       note(
         it.violations || it.undetermined || it.omissions.length ? 'warn' : 'info',
-        html`<b>${some(it.calls, 'call')}, ${some(it.violations, 'violation')}${it.undetermined ? `, ${it.undetermined} undetermined` : ''}.</b> `,
+        it.calls
+          ? html`<b>${some(it.calls, 'call')}, ${some(it.violations, 'violation')}${it.undetermined ? `, ${it.undetermined} undetermined` : ''}.</b> `
+          : html`<b>No calls to this number were reported in this period.</b> Violations can be found only in
+          reported calls. ${link('Upload a call log', '#/calls')} `,
         it.omissions.map(sentence).join(' '),
       ),
       it.proof_has_other_numbers
@@ -93,17 +132,19 @@ export default function evidence(page) {
       },
       cursor
         ? hint('No record on this page.')
-        : empty('No records in this period', 'Choose an earlier date under From.'),
+        : query.from || query.until
+          ? empty('No records in this period', 'Clear the dates to see all records.')
+          : empty('No records', 'No check, call or change is on record for this number.'),
     ),
     cursor ? row(button('Next page', () => history.run({ ...query, cursor }))) : '',
   ];
-  const file = (/** @type {History} */ { query }) =>
+  const file = (/** @type {History} */ { query, zone }) =>
     card(
       'Evidence file',
       hint('A printable page with every call, check and opt-out of this number in the period, to give to your lawyer.'),
       form(
         (fields) => preparing.run({ ...query, ...fields, cursor: '' }),
-        select("Consumer's time zone", 'time_zone', TIME_ZONES, { value: ZONE }),
+        select("Consumer's time zone", 'time_zone', zoneChoices(zone), { value: zone, required: true }),
         html`<button>Prepare evidence</button>`,
       ),
       outcome(preparing, (it) => it),
@@ -117,7 +158,7 @@ export default function evidence(page) {
   const search = form(
     (fields) => history.run(fields),
     field('Phone number', 'phone_number', { type: 'tel', required: true, value: first.phone_number }),
-    field('From', 'from', { type: 'date', value: first.from }),
+    field('From', 'from', { type: 'date' }),
     field('Until', 'until', { type: 'date' }),
     submit('Search'),
   );

@@ -87,6 +87,8 @@ interface Upload {
   send: (file: File, fields: Fields, more: Query, signal: AbortSignal) => Promise<Api.UploadResult>;
   /** A link to what comes after the import. */
   next: unknown;
+  /** One invalid row fails the whole file. */
+  isStrict?: boolean;
 }
 
 interface Shown<T> {

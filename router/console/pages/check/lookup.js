@@ -7,7 +7,7 @@ import { may, recordedName, takeHandover } from '../../session.js';
 import { cardWith, form, hint, html, link, moreOptions, nameField, note, outcome, shown, submit } from '../../ui.js';
 import { callFields, checks } from './checks.js';
 import { facts, localTime, whereIs } from './facts.js';
-import { verdictOf, VERDICTS } from './verdict.js';
+import { hasClosure, verdictOf, VERDICTS } from './verdict.js';
 
 /** @type {(tone: Tone, word: string, meaning: string, detail: unknown, hours?: unknown) => unknown} */
 const banner = (tone, word, meaning, detail, hours = '') =>
@@ -54,7 +54,9 @@ export default function lookup(page) {
   /** @param {import('./checks.js').Checked} value */
   function result({ results: [answer], at, expired }) {
     const verdict = verdictOf(answer, !expired);
-    const [tone, meaning] = VERDICTS[verdict];
+    const [tone, usual] = VERDICTS[verdict];
+    const meaning =
+      verdict === 'NOT NOW' && hasClosure(answer) ? 'Do not call now: this area is closed to calls.' : usual;
     if (answer.error) return banner(tone, verdict, meaning, 'Enter 10 digits, or + and the country code.');
     const detail = [phone(answer.phone_number), verdict === 'EXPIRED' ? expired : `checked at ${clock(at)}`];
     const { hours } = answer;

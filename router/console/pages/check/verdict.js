@@ -29,6 +29,9 @@ export function verdictOf(answer, fresh) {
   return fresh ? 'CLEAR' : 'EXPIRED';
 }
 
+/** Whether a closure, and not the time of day, stops the call. @param {Api.Answer} answer */
+export const hasClosure = ({ hours }) => Boolean(hours?.rule?.includes(' is closed to calls: '));
+
 /** @param {Api.Answer} answer */
 export function reasonOf(answer) {
   if (answer.error) return answer.error;
@@ -37,7 +40,9 @@ export function reasonOf(answer) {
     answer.consent?.allowed === false && 'no_consent',
   ];
   const reasons = [...answer.reasons, ...(answer.verdict === 'LISTED' ? [] : warnings)];
-  const texts = new Set(reasons.flatMap((reason) => (reason ? [reasonText(reason)] : [])));
+  const text = (/** @type {string} */ reason) =>
+    reason.endsWith('outside_hours') && hasClosure(answer) ? 'This area is closed to calls' : reasonText(reason);
+  const texts = new Set(reasons.flatMap((reason) => (reason ? [text(reason)] : [])));
   return [...texts].join('; ') || (answer.exemption ? 'On a DNC list, but exempt' : '');
 }
 

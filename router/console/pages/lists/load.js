@@ -2,8 +2,8 @@
 
 import { call, Failure } from '../../api.js';
 import { confirmed } from '../../changes.js';
-import { dropZone, save } from '../../files.js';
-import { count, date, listed, some, split } from '../../format.js';
+import { areOthers, dropZone, save } from '../../files.js';
+import { count, date, day, listed, some, split } from '../../format.js';
 import {
   badge,
   button,
@@ -27,6 +27,22 @@ import { listName, sentence } from '../../words.js';
 
 /** The FTC's file for an area code has hundreds of thousands of numbers. One with fewer than this is probably another file. */
 const PLAUSIBLE_NUMBERS = 10_000;
+
+/** How long a national list may be used, by 16 CFR 310.4(b)(3)(iv). */
+const FEDERAL_DAYS = 31;
+
+/** Such a file lacks more than its last line. `bad_lines` has only the first few rows. @param {Api.Import} found */
+const isTruncated = ({ bad_lines: lines, rejects = '' }) =>
+  [rejects, ...lines.map((it) => it.error)].some((it) => it.includes('the last line may be truncated'));
+
+/** @param {string} type */
+const incomplete = (type) =>
+  note(
+    'bad',
+    html`<b>The download is incomplete. Download the file again.</b>`,
+    ' It ends in the middle of a line, so it cannot be loaded: the missing numbers would show as safe to call.',
+    type === 'federal' ? '' : hint('If you made this file and it is complete, add a line break after its last line.'),
+  );
 
 /** @param {Load} load @param {Query} more @param {RequestOptions} options */
 function send({ files, query }, more, options = {}) {
@@ -58,12 +74,20 @@ function findings(found, type) {
     'After loading': (it) => count(it.after),
   });
   const dates = listed([...new Set(found.files.map((it) => date(it.list_date)))]);
+  const old = found.files.filter((it) => type === 'federal' && it.list_date && it.list_date < day(FEDERAL_DAYS));
   return [
+    isTruncated(found) ? incomplete(type) : '',
     note(
       'info',
       html`<b>${some(found.processed, 'number')} read${failed ? `, ${some(failed, 'invalid row')}` : ''}.</b>`,
       ` Dated ${dates}. Nothing has changed yet.`,
     ),
+    old.length
+      ? note(
+          'warn',
+          `More than ${FEDERAL_DAYS} days old: ${listed(old.map((it) => it.name))}. Download a current file.`,
+        )
+      : '',
     doubt && note('warn', doubt),
     found.objections.map((it) => note('warn', `${sentence(it.message)} ${sentence(it.remedy)}`)),
     found.areas.length > 5 ? folded(`Changes in ${found.areas.length} area codes`, areas) : areas,
@@ -150,6 +174,7 @@ export default function load(page, list, changed) {
 
   /** @param {File[]} given @param {HTMLFormElement} form */
   function take(given, form) {
+    if (areOthers(files, given)) form.reset();
     [files, element] = [given, form];
     showPreview();
   }
@@ -176,7 +201,10 @@ export default function load(page, list, changed) {
       list.type === 'federal' ? moreOptions(settings) : settings,
       files.length && !preview.value && !preview.busy ? row(primary('Preview', showPreview)) : '',
     )}</div>`,
-    outcome(preview, (it) => [findings(it.found, list.type), row(primary('Load this list', () => go(it)))]),
+    outcome(preview, (it) => [
+      findings(it.found, list.type),
+      isTruncated(it.found) ? '' : row(primary('Load this list', () => go(it))),
+    ]),
     outcome(loading, (it) => note('good', it)),
   ];
 }

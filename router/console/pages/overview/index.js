@@ -6,7 +6,7 @@ import { may } from '../../session.js';
 import { card, cardWith, columns, hint, html, link, shown, table } from '../../ui.js';
 import { listName } from '../../words.js';
 import { age } from '../lists/age.js';
-import { progress, STEPS } from '../start/progress.js';
+import { hasTechnology, progress, STEPS } from '../start/progress.js';
 import activity from './activity.js';
 import { findings, ofThisTenant } from './findings.js';
 import { hoursByState, readiness } from './readiness.js';
@@ -66,17 +66,18 @@ export default function overview(page) {
   const hours = page.task(hoursByState);
   let [hoursFor, hoursAt] = ['', 0];
   const facts = page.poll(15, async (signal) => {
-    const [{ lists }, all, settings] = await Promise.all([
+    const [{ lists }, all, settings, { defaults }] = await Promise.all([
       call('GET /api/v1/dnc/coverage', { signal }),
       call('GET /api/v1/dnc/findings', { signal }),
       call('GET /api/v1/dnc/settings', { signal }),
+      call('GET /api/v1/dnc/policies', { signal }),
     ]);
     // One request for each state, so at most once a minute.
     if (hoursFor !== JSON.stringify(lists) || Date.now() - hoursAt > 55_000) {
       [hoursFor, hoursAt] = [JSON.stringify(lists), Date.now()];
       hours.refresh(lists);
     }
-    return { lists, settings, findings: ofThisTenant(all.findings, lists) };
+    return { lists, settings, isSetUp: hasTechnology(defaults), findings: ofThisTenant(all.findings, lists) };
   });
   const counts = page.poll(15, (signal) => call('GET /api/v1/dnc/activity', { signal }));
   const steps = may('dnc:write') ? page.poll(30, progress) : undefined;

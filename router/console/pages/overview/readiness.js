@@ -40,10 +40,10 @@ function closedText(closed) {
 }
 
 /**
- * @param {{ lists: Api.ListCoverage[], findings: Api.Finding[], settings: Api.TenantSettings }} facts
+ * @param {{ lists: Api.ListCoverage[], findings: Api.Finding[], settings: Api.TenantSettings, isSetUp: boolean }} facts
  * @param {StateHours[] | undefined} hours undefined while they are not known
  */
-export function readiness({ lists, findings, settings }, hours) {
+export function readiness({ lists, findings, settings, isSetUp }, hours) {
   const has = (/** @type {string[]} */ codes) =>
     findings.some((it) => codes.includes(it.code) && it.severity !== 'info');
   const areas = national(lists).flatMap((list) => areaCodes(list, 'current'));
@@ -63,6 +63,10 @@ export function readiness({ lists, findings, settings }, hours) {
   ];
   if (closed.length && closed.length === hours?.length)
     return status('warn', 'clock', 'Not right now: calling hours are closed', details);
+  if (!isSetUp) {
+    const why = html`<p>Your company has not said how it calls, so the strictest rules for hours and consent apply.</p>`;
+    return status('warn', 'alert', 'Finish setup before you call', why, details);
+  }
   if (has(GAPS)) return status('warn', 'alert', 'You can call, but not everywhere', details);
   if (!hours?.length) return status('info', 'check', 'Your lists are current', details);
   return status(

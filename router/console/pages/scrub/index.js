@@ -1,7 +1,7 @@
 // Scrubbing a lead file. Results are shown only next to the file and options that produced them.
 
 import { call, Failure, request } from '../../api.js';
-import { dropZone, save } from '../../files.js';
+import { areOthers, dropZone, save } from '../../files.js';
 import { some } from '../../format.js';
 import { recordedName, session } from '../../session.js';
 import {
@@ -24,7 +24,7 @@ import {
 import { sentence } from '../../words.js';
 import { members, unpack } from '../../zip.js';
 import { callFields } from '../check/checks.js';
-import { summary } from './summary.js';
+import { skipsConsent, summary } from './summary.js';
 
 const ROUTE = 'POST /api/v1/dnc/scrub';
 
@@ -81,13 +81,15 @@ export default function scrub(page) {
   const results = page.task(async (signal, /** @type {Fields} */ { mode, with_hours: hours, ...call }) => {
     if (chosen?.length === 0) throw new Failure('Select at least one phone column.');
     const query = { ...call, with_hours: !!hours, checked_by: recordedName() || 'console', [mode]: mode !== 'split' };
+    sent = 0;
+    const isUnfiltered = await skipsConsent(call, signal);
     const zip = await request(ROUTE, upload(signal, query), (response) => response.blob());
     const contents = await members(zip);
     const json = contents.find(({ name }) => name === 'receipt.json');
     /** @type {ScrubReceipt} */
     const receipt = JSON.parse(await (await unpack(zip, json)).text());
     session.hasScrubbed = true;
-    return { zip, contents, receipt };
+    return { zip, contents, receipt, isUnfiltered };
   });
   const saving = page.task(async (signal, /** @type {string} */ name, /** @type {Blob | Promise<Blob>} */ content) => {
     const blob = await content;
@@ -110,8 +112,12 @@ export default function scrub(page) {
     preview.clear();
   }
 
-  /** @param {File[]} given */
-  function take(given) {
+  /** @param {File[]} given @param {HTMLFormElement} form */
+  function take(given, form) {
+    if (areOthers(files, given)) {
+      form.reset();
+      country = '';
+    }
     files = given;
     discardPreview(undefined);
     preview.run();
@@ -168,7 +174,7 @@ export default function scrub(page) {
   const remarks = ({ tables, notes }) => [
     hint('Review the phone columns below. Nothing is checked until you select Scrub.'),
     tables.length > 1 ? hint('If you change the phone columns, the same positions apply to every sheet.') : '',
-    notes.map((it) => note('', sentence(it))),
+    [...new Set(notes)].map((it) => note('', sentence(it))),
   ];
 
   /** @param {NonNullable<typeof results.value>} value */
@@ -217,6 +223,6 @@ export default function scrub(page) {
         ${canceled ? note('', 'The scrub was canceled.') : ''}</div>`,
         results.busy ? row(button('Cancel', discardResults)) : '',
       ),
-    results.value && card('Results', summary(results.value.receipt), downloads(results.value), outcome(saving)),
+    results.value && card('Results', summary(results.value), downloads(results.value), outcome(saving)),
   ];
 }

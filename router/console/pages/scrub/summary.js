@@ -1,11 +1,21 @@
 // The receipt of a scrub, in a call center's words.
 
+import { call } from '../../api.js';
 import { count, some, time } from '../../format.js';
 import { hint, html, link, note, table, tiles } from '../../ui.js';
 import { reasonText, sentence } from '../../words.js';
 
-/** @param {ScrubReceipt} receipt */
-export function summary(receipt) {
+/** Whether these calls may need consent that a scrub does not filter for. @param {Fields} fields @param {AbortSignal} signal */
+export async function skipsConsent({ campaign, technology }, signal) {
+  const { consent, defaults, consent_rules: rules } = await call('GET /api/v1/dnc/policies', { signal });
+  const usual = (/** @type {string} */ name) => defaults.find((it) => (it.campaign ?? '') === name)?.technology;
+  const isManual = (technology || usual(campaign) || usual('')) === 'manual';
+  const coversManual = rules.some((it) => it.technology === 'manual' && it.required !== 'none');
+  return consent !== 'enforce' && (!isManual || coversManual);
+}
+
+/** @param {{ receipt: ScrubReceipt, isUnfiltered: boolean }} result */
+export function summary({ receipt, isUnfiltered }) {
   const { rows, numbers_unknown: unknown, numbers_blanked: blanked, formulas_escaped: escaped } = receipt;
   const reasons = Object.entries(receipt.blocked_by_reason).sort((a, b) => b[1] - a[1]);
   const checked = new Set(receipt.tables.flatMap((it) => it.phone_columns));
@@ -19,6 +29,14 @@ export function summary(receipt) {
           html`<b>Do not call ${some(unknown, 'number')} that could not be verified (UNKNOWN).</b><p>${sentence(receipt.unknown_advice ?? '')} ${link('Go to DNC lists', '#/lists')}</p>`,
         )
       : '',
+    isUnfiltered
+      ? note(
+          'warn',
+          html`<b>The clean rows were not filtered for consent.</b><p>The way you call may need consent that these people
+            have not given. To block their rows, set “Without the required consent” to “Block the call”, and scrub again.
+            ${link('Change the consent setting', '#/hours')}</p>`,
+        )
+      : '',
     tiles({ 'Clean rows': count(rows.clean), 'Blocked rows': count(rows.blocked), 'Total rows': count(rows.total) }),
     table('Blocked rows by reason', reasons, {
       Reason: ([reason]) => reasonText(reason),
@@ -30,7 +48,7 @@ export function summary(receipt) {
       : '',
     blanked ? hint(`Blanked ${some(blanked, 'blocked number')} in clean rows.`) : '',
     escaped ? hint(`Added an apostrophe to ${some(escaped, 'cell')} that a spreadsheet would run as a formula.`) : '',
-    receipt.notes.map((it) => hint(sentence(it))),
+    [...new Set(receipt.notes)].map((it) => hint(sentence(it))),
     hint(`Checked ${[...checked].join(', ')} in ${receipt.input.name}.`),
   ];
 }

@@ -12,6 +12,9 @@ export const STEPS = [
   { id: 'scrub', title: 'Scrub your first lead file', isRequired: false },
 ];
 
+/** Whether the tenant has said how it calls. @param {Api.CallDefaults[]} defaults */
+export const hasTechnology = (defaults) => defaults.some((it) => !it.campaign && it.technology);
+
 /** @param {AbortSignal} signal @returns {Promise<Record<string, boolean>>} */
 export async function progress(signal) {
   const [{ lists }, activity, { exemptions, cursor }, { defaults }, keys] = await Promise.all([
@@ -25,7 +28,7 @@ export async function progress(signal) {
     federal: lists.some((it) => it.type === 'federal' && it.state !== 'missing'),
     optOuts: activity.active_opt_outs > 0,
     customers: exemptions.length > 0 || Boolean(cursor),
-    hours: defaults.some((it) => !it.campaign && it.technology),
+    hours: hasTechnology(defaults),
     dialer: keys.some((it) => it.role === 'telephony' && it.state === 'live' && it.name.startsWith('dialer')),
     // The cluster does not count scrubs. More checks in an hour than a person types are the nearest sign of one.
     scrub: session.hasScrubbed || activity.hours.some((it) => it.clear + it.listed + it.unknown >= 100),
