@@ -144,9 +144,10 @@ def pairs(query: Query) -> list[tuple[str, str]]:
         state = STATE_BY_ABBREVIATION[query.state]
         address.setdefault(state, STATE_ZONES[state])
     possible = {(state, zone) for state, zones in address.items() for zone in zones} or number_pairs(query.phone)
-    # A time zone that an address does not have counts in addition to the address's own.
+    # A time zone that an address does not have, or one outside the US and Canada, counts in addition to the others.
+    abroad = bool(query.time_zone) and not any(is_clock_of(query.time_zone or "", state) for state in STATE_ZONES)
     agreeing = {state for state, zone in possible if query.time_zone and offsets(zone) == offsets(query.time_zone)}
-    contradicted = {(state, zone) for state, zone in possible if address and state not in agreeing}
+    contradicted = {(state, zone) for state, zone in possible if (address or abroad) and state not in agreeing}
     return sorted({(state, query.time_zone or zone) for state, zone in possible} | contradicted)
 
 

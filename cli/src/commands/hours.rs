@@ -45,6 +45,9 @@ pub async fn run(args: Hours) -> Result<ExitCode> {
     let request = GetHoursRequest { phone_number, at, state, zip, time_zone, technology, campaign };
     let hours =
         client(&caller)?.get_hours(request).await.map_err(explain).context("failed to check the calling hours")?;
+    let mut times: Vec<String> = hours.time_zones.iter().filter_map(|zone| in_zone(time, zone)).collect();
+    times.sort();
+    times.dedup();
     match caller.output {
         Output::Json | Output::Jsonl => output::json(&hours),
         Output::Text => output::fields([
@@ -56,10 +59,7 @@ pub async fn run(args: Hours) -> Result<ExitCode> {
                     format!("no: {}", why(&hours))
                 },
             ),
-            (
-                "local time",
-                hours.time_zones.iter().filter_map(|zone| in_zone(time, zone)).collect::<Vec<_>>().join(", or "),
-            ),
+            ("local time", times.join(", or ")),
             ("place", hours.places.join(", or ")),
             ("window", hours.window.clone()),
             ("policy", format!("{} (rules {})", hours.mode, hours.version)),

@@ -189,7 +189,13 @@ impl Address {
         let known = if self.has_place() { Location(sites) } else { number.location().clone() };
         let Some(zone) = self.zone else { return known };
         let agrees = |place: Place| known.0.iter().any(|site| site.0 == place && site.1.offsets() == zone.offsets());
-        let contradicted = known.0.iter().copied().filter(|(place, _)| self.has_place() && !agrees(*place));
+        // An offshore call center may send its own zone.
+        let is_abroad = |place: Place| {
+            TABLE.states.keys().any(|state| state.country() == place.country())
+                && TABLE.states.values().flatten().all(|known| known.offsets() != zone.offsets())
+        };
+        let contradicted =
+            known.0.iter().copied().filter(|(place, _)| (self.has_place() || is_abroad(*place)) && !agrees(*place));
         Location(known.0.iter().map(|(place, _)| (*place, zone)).chain(contradicted).collect())
     }
 }

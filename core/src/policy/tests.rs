@@ -68,6 +68,7 @@ fn the_built_in_hours_follow_the_called_partys_clock_and_state() {
         ("201555", ["Texas", "75201-1234", ""], "2026-01-14T15:00", "until 01-15 03:00"),
         ("201555", ["tx", "07030", ""], "2026-01-14T15:00", "from 01-14 16:00"),
         ("201555", ["TX", "", "america/chicago"], "2026-01-14T15:00", "until 01-15 03:00"),
+        ("201555", ["", "", "Asia/Kolkata"], "2026-01-15T08:00", "from 01-15 13:00"),
         ("201555", ["NJ", "", "Pacific/Honolulu"], "2026-01-15T04:00", "from 01-15 18:00"),
     ] {
         let actual = hours(book, &location(prefix, address), at);

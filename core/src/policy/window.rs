@@ -39,7 +39,7 @@ impl Window {
     }
 
     /// The time that is in both.
-    pub(super) fn intersection(self, other: Self) -> Self {
+    pub fn intersection(self, other: Self) -> Self {
         let (start, end) = (self.start.max(other.start), self.end.min(other.end));
         if start < end { Self { start, end } } else { Self::CLOSED }
     }

@@ -19,7 +19,8 @@ async fn only_the_right_consent_or_a_current_landline_allows_an_autodialed_call(
     let office = Office::open().await?;
     office.says(&format!("check {MOBILE}"), "would need written consent")?;
     office.run("policy set --hours off --consent enforce")?;
-    office.says("policy defaults --channel voice --purpose marketing --technology autodialer", "counts as wireless")?;
+    office.run("policy defaults --channel voice --technology autodialer")?;
+    office.says("policy defaults --purpose marketing", "counts as wireless")?;
     office.check(&format!("{MOBILE} --technology manual"), "clear")?;
     office.rejects(&format!("check {MOBILE} --technology robot"), "technology: must be")?;
 
@@ -51,6 +52,9 @@ async fn only_the_right_consent_or_a_current_landline_allows_an_autodialed_call(
         &import("WIRELINE-TO-WIRELESS-NORANGE.TXT", "out", 1),
         "belongs in a registry of type ported_to_wireless",
     )?;
+    office.write("ranges.txt", "3125558000,3125558009\n")?;
+    office.rejects(&import("ranges.txt", "in", 1), "may be a range")?;
+    office.rejects("registry update in --max-age-days 16", "max_age_days")?;
     office.run(&import("blocks.csv", "blocks", 20))?;
     office.run(&import("WIRELESS-TO-WIRELINE-NORANGE.TXT", "out", 1))?;
     office.run(&import("WIRELINE-TO-WIRELESS-NORANGE.TXT", "in", 16))?;

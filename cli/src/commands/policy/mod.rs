@@ -6,6 +6,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result, bail, ensure};
 use dnc_client::Client;
+use dnc_core::scope_name;
 use dnc_proto::v1::{self, PoliciesPatch};
 
 pub use self::show::warnings;
@@ -84,7 +85,8 @@ enum Command {
         #[command(flatten)]
         caller: Caller,
     },
-    /// Replace the channel, purpose and technology of calls that name none. What has no default takes the strictest reading.
+    /// Set the channel, purpose or technology of calls that name none. A campaign's missing default is the tenant's, and what
+    /// has no default takes the strictest reading.
     Defaults {
         #[command(flatten)]
         kind: CallKind,
@@ -195,7 +197,15 @@ pub async fn run(args: PolicyArgs) -> Result<ExitCode> {
                 clear || kind.options() != v1::CallOptions::default(),
                 "specify --channel, --purpose or --technology, or --clear"
             );
-            let CallKind { channel, purpose, technology } = kind;
+            // The API replaces all three.
+            let known = read(&client(&caller)?).await?.defaults.into_iter();
+            let old = known
+                .rev()
+                .find(|it| !clear && scope_name::key(&it.campaign) == scope_name::key(&campaign))
+                .unwrap_or_default();
+            let [channel, purpose, technology] =
+                [(kind.channel, old.channel), (kind.purpose, old.purpose), (kind.technology, old.technology)]
+                    .map(|(new, old)| if new.is_empty() { old } else { new });
             (
                 PoliciesPatch { defaults: vec![v1::CallDefaults { campaign, channel, purpose, technology }], ..none },
                 caller,

@@ -74,7 +74,16 @@ fn change_rules(rules: &mut CustomRules, patch: &v1::PoliciesPatch, now: Timesta
     });
     let yesterday = Offset::UTC.to_datetime(now - SignedDuration::from_hours(24)).date();
     for rule in &patch.add_hours_rules {
-        let new = hours_rule(rule, yesterday)?;
+        let mut new = hours_rule(rule, yesterday)?;
+        // A new start on weekdays must not open a Sunday or holiday that the replaced rule closes.
+        if let Some(old) = super::built_in(&new, yesterday).filter(|_| patch.global) {
+            let kept = |given: &str, own: Window, old_day: Window| {
+                if given.is_empty() && old_day != old.weekdays { old_day.intersection(own) } else { own }
+            };
+            (new.saturday, new.sunday) =
+                (kept(&rule.saturday, new.saturday, old.saturday), kept(&rule.sunday, new.sunday, old.sunday));
+            new.holidays = new.holidays.or(old.holidays);
+        }
         rules.hours.retain(|old| {
             (old.place, old.automated_only, old.effective) != (new.place, new.automated_only, new.effective)
         });
@@ -186,6 +195,19 @@ mod tests {
         assert_eq!(apply(once.clone(), &patch, later).unwrap(), once);
         let removal = v1::PoliciesPatch { remove: vec![id(closure)], ..Default::default() };
         assert_eq!(apply(once.clone(), &removal, later).unwrap(), TenantOptions::default());
+    }
+
+    #[test]
+    fn a_global_rule_keeps_the_closed_days_that_it_does_not_mention() {
+        let rule = v1::HoursRule {
+            place: "US-AL".into(),
+            weekdays: "9-20".into(),
+            citation: "x".into(),
+            ..Default::default()
+        };
+        let patch = v1::PoliciesPatch { add_hours_rules: vec![rule], global: true, ..Default::default() };
+        let new = &apply(TenantOptions::default(), &patch, at("2026-09-01T10:00:00Z")).unwrap().global_rules.hours[0];
+        assert_eq!((new.saturday, new.sunday, new.holidays), (new.weekdays, Window::CLOSED, Some(Window::CLOSED)));
     }
 
     #[test]

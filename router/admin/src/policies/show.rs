@@ -2,9 +2,9 @@
 
 use dnc_core::failure::{Invalid, MAX_ID_BYTES};
 use dnc_core::number::PhoneNumber;
-use dnc_core::policy::{Address, CallProfile, LocationId, Mode, RuleSource, Rulebook};
+use dnc_core::policy::{Address, CallProfile, HoursRule, LocationId, Mode, RuleSource, Rulebook};
 use dnc_core::registry::RegistryKind;
-use dnc_core::tenant::Tenant;
+use dnc_core::tenant::{DEFAULT_TENANT_ID, Tenant};
 use dnc_core::view::{View, ViewRegistry};
 use dnc_proto::v1;
 use dnc_read::answer::invalid_number;
@@ -99,7 +99,21 @@ fn notes(view: &View, tenant: &Tenant, today: Date) -> Vec<String> {
     if settings.hours != Mode::Enforce
         && Rulebook::of(view, tenant.id).sources().iter().any(|(_, rules)| !rules.closures.is_empty())
     {
-        notes.push("closures block no call, because calling hours are not enforced".into());
+        notes.push("closures block no call of this tenant, because it does not enforce calling hours".into());
+    }
+    let global = view.tenant(DEFAULT_TENANT_ID).into_iter().flat_map(|tenant| &tenant.options.global_rules.hours);
+    for (rule, law) in global.filter_map(|rule| Some((rule, super::built_in(rule, today)?))) {
+        let windows = |it: &HoursRule| {
+            [it.weekdays, it.saturday, it.sunday, it.holidays.map_or(it.weekdays, |day| day.intersection(it.weekdays))]
+        };
+        if windows(rule).into_iter().zip(windows(&law)).any(|(own, law)| own.intersection(law) != own) {
+            notes.push(format!(
+                "WARNING: the global rule {} allows calls in {} that {} forbids",
+                id(rule),
+                rule.place,
+                law.citation
+            ));
+        }
     }
     if settings.consent == Mode::Off {
         return notes;
@@ -121,7 +135,7 @@ fn notes(view: &View, tenant: &Tenant, today: Date) -> Vec<String> {
     let missing: Vec<_> = RegistryKind::ALL.into_iter().filter(lacks).map(RegistryKind::as_str).collect();
     if !missing.is_empty() {
         notes.push(format!(
-            "every number counts as wireless, because there is no current list of type {}",
+            "every number counts as wireless, because the tenant is not subscribed to a current list of type {}",
             missing.join(", ")
         ));
     }

@@ -6,8 +6,8 @@ use jiff::tz::TimeZone;
 
 use super::sentences::{Writer, detail};
 use crate::report::policy::PolicyFinding;
-use crate::words::moment;
 use crate::words::policy::*;
+use crate::words::{millis, moment};
 
 impl Writer<'_> {
     /// The results of a call. Where they differ from its record, they come from its check.
@@ -57,7 +57,7 @@ impl Writer<'_> {
         hours.into_iter().chain(consent).chain(version).collect()
     }
 
-    /// What a check warned about; empty if nothing.
+    /// What a check found about hours and consent.
     pub fn policy_of_check(&self, check: &AuditRecord) -> String {
         let consent = self.suffix(
             check,
@@ -65,7 +65,10 @@ impl Writer<'_> {
             &format!(" It found no {} consent on record (", detail(check, CONSENT_REQUIRED)),
             ").",
         );
-        self.suffix(check, HOURS_RULE, " It was outside the calling hours: ", ".") + &consent
+        let until = detail(check, UNTIL)
+            .parse()
+            .map(|time| format!(" The calling hours allowed a call until {}.", self.time(millis(time))));
+        until.unwrap_or_else(|_| self.suffix(check, HOURS_RULE, " At that hour, ", ".")) + &consent
     }
 
     /// A detail between two texts; empty if the record lacks it.

@@ -341,10 +341,10 @@ impl Finding {
     pub fn shown(self, selection: Selection) -> v1::Violation {
         let warnings = || self.policy.warnings().map(String::from).collect();
         let (kind, reasons) = match self.conclusion {
-            _ if selection == Selection::PolicyWarnings => ("policy_warning", warnings()),
             Conclusion::Violation(kind @ (ViolationKind::OutsideHours | ViolationKind::NoConsent)) => {
                 (kind.as_str(), warnings())
             }
+            _ if selection == Selection::PolicyWarnings => ("policy_warning", warnings()),
             Conclusion::Violation(kind) => (kind.as_str(), self.verdict.reasons().map(String::from).collect()),
             Conclusion::Undetermined(doubt) => ("undetermined", vec![doubt.as_str().into()]),
             Conclusion::Compliant => ("", Vec::new()),

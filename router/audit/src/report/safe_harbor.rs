@@ -3,6 +3,7 @@
 use dnc_core::registry::MAX_LIST_AGE_DAYS;
 use dnc_proto::v1;
 
+use super::findings::ViolationKind;
 use super::tally::Safety;
 
 /// The requirements that no record of this system shows.
@@ -30,6 +31,10 @@ pub fn of(report: &v1::AuditReport, safety: Safety, counted_checks: u64) -> Vec<
         Some(days) => format!("The oldest federal list was {days} days old at a reported call or a CLEAR check."),
         None => "No reported call or recorded CLEAR check used a federal list.".into(),
     };
+    // The safe harbor is about the DNC lists, not about calling hours or consent.
+    let of_policies = [ViolationKind::OutsideHours, ViolationKind::NoConsent]
+        .map(|kind| report.violations_by_kind.get(kind.as_str()));
+    let violations = report.violations - of_policies.into_iter().flatten().sum::<u64>();
     vec![
         safeguard(
             "National DNC Registry version no more than 31 days old (iv)",
@@ -40,12 +45,9 @@ pub fn of(report: &v1::AuditReport, safety: Safety, counted_checks: u64) -> Vec<
         ),
         safeguard(
             "Each reported call was scrubbed and CLEAR (iv)",
-            report.violations > 0,
+            violations > 0,
             doubt(report.undetermined, "verdict is").or_else(no_calls).or_else(lost_opt_outs),
-            format!(
-                "Reported calls that were not CLEAR or had no valid CLEAR check: {} of {calls}.",
-                report.violations
-            ),
+            format!("Reported calls that were not CLEAR or had no valid CLEAR check: {violations} of {calls}."),
         ),
         safeguard(
             "Internal DNC list maintained and honored (iii)",

@@ -28,14 +28,14 @@ async fn opt_out(exchange: &mut Exchange<'_>, body: Body) -> Result<&'static str
     let (ticket, params) = (exchange.admitted(ticket), &exchange.params);
     // A wrong tenant shows up in the first test call, whatever its status.
     ticket.tenant().map_err(Rejection::from)?;
-    let status = params.first(&["dispo", "status"]);
+    let status = Some(params.only(&["dispo", "status"])?).filter(|status| !status.is_empty());
     if status.is_some_and(|status| status.contains(PLACEHOLDER)) {
         return Err(Refusal::invalid("the status was not filled in; start the URL with VAR and use --A--dispo--B--"));
     }
-    if status.is_some_and(|status| !is_opt_out(status, params.text("statuses"))) {
+    if status.is_some_and(|status| !is_opt_out(status, params)) {
         return Ok("IGNORED");
     }
-    let number = called_number(&with_country(params), params.text("prefix"))?;
+    let number = called_number(&with_country(params)?, params.text("prefix"))?;
     let field = |names| params.first(names).filter(|value| !value.contains(PLACEHOLDER) && !value.trim().is_empty());
     let metadata = [("status", status), ("lead", field(&["lead", "lead_id"])), ("campaign", field(&["campaign"]))];
     let details = Addition {
@@ -50,16 +50,18 @@ async fn opt_out(exchange: &mut Exchange<'_>, body: Body) -> Result<&'static str
 }
 
 /// VICIdial calls the URL after every call, so most statuses are not opt-outs.
-fn is_opt_out(status: &str, others: &str) -> bool {
-    status.to_ascii_uppercase().contains("DNC")
-        || others.split(',').any(|other| other.trim().eq_ignore_ascii_case(status.trim()))
+fn is_opt_out(status: &str, params: &Params) -> bool {
+    // VICIdial's own settings separate statuses with dashes or spaces, but a status can also contain a dash.
+    let separators: [&[char]; 2] = [&[',', ' ', ';', '|'], &[',', ' ', ';', '|', '-']];
+    let mut others = params.all("statuses").flat_map(|list| separators.into_iter().flat_map(move |at| list.split(at)));
+    status.to_ascii_uppercase().contains("DNC") || others.any(|other| other.eq_ignore_ascii_case(status.trim()))
 }
 
 /// VICIdial keeps the country code apart from the national number.
-fn with_country(params: &Params) -> String {
-    let number = params.first(&["number", "phone_number"]).unwrap_or_default();
-    match params.text("phone_code").trim().trim_start_matches('+').parse::<u16>() {
+fn with_country(params: &Params) -> Result<String, Refusal> {
+    let number = params.only(&["number", "phone_number"])?;
+    Ok(match params.text("phone_code").trim().trim_start_matches('+').parse::<u16>() {
         Ok(code @ 2..) if !number.starts_with('+') => format!("+{code}{number}"),
         _ => number.to_owned(),
-    }
+    })
 }

@@ -3,7 +3,8 @@
 use std::convert::Infallible;
 
 use percent_encoding::percent_decode;
-use serde_json::{Map, Value};
+use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
+use serde_json::Value;
 
 use crate::refusal::Refusal;
 
@@ -24,6 +25,22 @@ impl Params {
     pub fn first(&self, names: &[&str]) -> Option<&str> {
         let find = |name: &&str| self.0.iter().find(|(own, value)| own == name && !value.is_empty());
         names.iter().find_map(find).map(|(_, value)| value.as_str())
+    }
+
+    /// All values of a parameter that are not empty.
+    pub fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> + Clone {
+        self.0.iter().filter(move |(own, value)| own == name && !value.is_empty()).map(|(_, value)| value.as_str())
+    }
+
+    /// Like [`Params::first`], but fails if that name has different values.
+    pub fn only(&self, names: &[&'static str]) -> Result<&str, Refusal> {
+        let Some((name, first)) = names.iter().find_map(|name| Some((name, self.all(name).next()?))) else {
+            return Ok("");
+        };
+        if self.all(name).any(|value| value != first) {
+            return Err(Refusal::invalid(format!("the parameter {name} is repeated with different values")));
+        }
+        Ok(first)
     }
 
     /// The value of a parameter, even if it is empty.
@@ -85,7 +102,7 @@ impl Params {
         if count(b",") > MAX_JSON_COMMAS || count(b"{[") > MAX_JSON_NESTS {
             return Err(Refusal::invalid("the JSON body has too many values; split the request"));
         }
-        let fields: Map<String, Value> =
+        let Fields(fields) =
             serde_json::from_slice(body).map_err(|_| Refusal::invalid("the body is not a valid JSON object"))?;
         fields.into_iter().try_for_each(|(name, value)| self.add(&name, text_of(value)))
     }
@@ -96,6 +113,31 @@ impl Params {
         }
         self.0.push((name.to_ascii_lowercase(), value));
         Ok(())
+    }
+}
+
+/// The fields of a JSON object, including repeated ones, which a map would drop.
+#[derive(Default)]
+struct Fields(Vec<(String, Value)>);
+
+impl<'de> Deserialize<'de> for Fields {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_map(Self::default())
+    }
+}
+
+impl<'de> Visitor<'de> for Fields {
+    type Value = Self;
+
+    fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Self, A::Error> {
+        while let Some(field) = map.next_entry()? {
+            self.0.push(field);
+        }
+        Ok(self)
     }
 }
 

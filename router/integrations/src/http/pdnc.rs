@@ -31,7 +31,7 @@ pub async fn respond(exchange: &mut Exchange<'_>, body: Body) -> Response {
 async fn act(exchange: &mut Exchange<'_>, body: Body) -> Result<Response, Refusal> {
     exchange.read_form(body).await?;
     let list = exchange.params.take_list("phonelist");
-    match exchange.params.text("actiontype").trim().to_ascii_lowercase().as_str() {
+    match exchange.params.only(&["actiontype"])?.trim().to_ascii_lowercase().as_str() {
         "add" => add(exchange, &list).await.map(IntoResponse::into_response),
         "remove" => remove(exchange, &list).await.map(IntoResponse::into_response),
         "status" => status(exchange, &list).await,
@@ -85,6 +85,12 @@ async fn remove(exchange: &mut Exchange<'_>, list: &str) -> Result<(), Refusal> 
 async fn status(exchange: &mut Exchange<'_>, list: &str) -> Result<Response, Refusal> {
     let (ticket, tenant) = admit(exchange, &LOGIN)?;
     let (integrations, numbers) = (exchange.integrations, numbers(list, false)?);
+    if integrations.services().cluster.known().view.unconfirmed {
+        return Err(Refusal::new(
+            Kind::Unavailable,
+            "opt-outs may be missing until the cluster's restore is confirmed",
+        ));
+    }
     if numbers.len() > MAX_STATUS_NUMBERS {
         return Err(exchange.too_large(format!("status takes at most {MAX_STATUS_NUMBERS} numbers")));
     }
@@ -134,10 +140,13 @@ fn numbers(list: &str, skips_invalid: bool) -> Result<Vec<PhoneNumber>, Refusal>
     if list.is_empty() {
         return Err(Refusal::invalid("phoneList is missing or empty"));
     }
-    let parsed = rows::entries(list).map(|entry| dialed::parse(entry.phone, &[])).zip(1..);
+    let parsed = rows::entries(list).map(|entry| (dialed::parse(entry.phone, &[]), entry.phone)).zip(1..);
     let error = |position: usize, why| {
         Refusal::invalid(format!("entry {position} of phoneList is not a valid number ({why}); nothing was changed"))
     };
-    let kept = parsed.filter(|(number, _)| number.is_ok() || !skips_invalid);
-    kept.map(|(number, position)| number.map_err(|why| error(position, why))).collect()
+    // Skipping several numbers with a wrong separator, or all entries, would acknowledge opt-outs that are not stored.
+    let may_skip = skips_invalid && parsed.clone().any(|((number, _), _)| number.is_ok());
+    let is_several = |text: &str| text.bytes().filter(u8::is_ascii_digit).count() >= 20;
+    let kept = parsed.filter(|((number, text), _)| number.is_ok() || !may_skip || is_several(text));
+    kept.map(|((number, _), position)| number.map_err(|why| error(position, why))).collect()
 }

@@ -63,7 +63,9 @@ pub enum Finding<'a> {
 pub fn entries(list: &str) -> impl Iterator<Item = Entry<'_>> + Clone {
     list.split_terminator(',').map(|entry| {
         let entry = entry.trim_matches(['\r', '\n']);
-        let (phone, id) = entry.split_once('|').unwrap_or((entry, ""));
+        // Such an ID has swallowed the next entry of a list with another separator, so the whole is no valid number.
+        let (phone, id) =
+            entry.split_once('|').filter(|(_, id)| !id.contains(['|', '\r', '\n'])).unwrap_or((entry, ""));
         Entry { phone, id }
     })
 }

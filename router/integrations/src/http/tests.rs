@@ -177,6 +177,26 @@ async fn pdnc_adds_reports_counts_and_removes() {
 }
 
 #[tokio::test]
+async fn a_request_that_would_lose_an_opt_out_is_not_acknowledged() {
+    let rig = Rig::new(Mode::Off);
+    for url in [
+        format!("{PDNC}?actionType=add&phoneList={CLEAR}%7Ca%0A{LISTED}%7Cb"),
+        format!("{PDNC}?actionType=add&phoneList={CLEAR},{CLEAR};{LISTED}&ignoreInvalid=1"),
+        format!("{PDNC}?actionType=add&phoneList=bad&ignoreInvalid=1"),
+        format!("{PDNC}?actionType=status&actionType=add&phoneList={CLEAR}"),
+        format!("/vicidial/opt-out?number={CLEAR}&number={LISTED}"),
+        format!("/vicidial/opt-out?number={CLEAR}&status=SALE&status=DNC"),
+    ] {
+        assert_eq!(get(&rig, &url).await.0, 400, "{url}");
+    }
+    assert!(rig.opt_outs().is_empty());
+    for statuses in ["NI-STOP", "NI+STOP", "NI&statuses=STOP"] {
+        let response = get(&rig, &format!("/vicidial/opt-out?number={CLEAR}&status=STOP&statuses={statuses}")).await;
+        assert!([ok("ADDED"), ok("EXISTS")].contains(&response), "{statuses}");
+    }
+}
+
+#[tokio::test]
 async fn removal_needs_both_the_setting_and_a_key() {
     for (mode, allow_removal) in [(Mode::Required, false), (Mode::Off, true)] {
         let rig = Rig::with(mode, |settings, _| settings.options.allow_removal = allow_removal);

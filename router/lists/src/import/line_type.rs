@@ -2,7 +2,7 @@
 
 use dnc_core::policy::LineFile;
 use dnc_core::registry::RegistryKind;
-use dnc_files::{Options, Purpose, plain_name};
+use dnc_files::{FileSummary, Options, Purpose, plain_name};
 
 use super::error::Error;
 use super::read::Lists;
@@ -18,8 +18,8 @@ pub fn options(kind: RegistryKind, options: Options) -> Options {
     }
 }
 
-/// Rejects a ported-number file whose name says that it belongs in the other registry. Their contents look alike.
-pub fn check_names(kind: RegistryKind, lists: &Lists) -> Result<(), Error> {
+/// Rejects a ported-number file that has ranges, or whose name says that it belongs in the other registry.
+pub fn check_files(kind: RegistryKind, lists: &Lists) -> Result<(), Error> {
     let (opposite, phrases): (_, &[&str]) = match kind {
         RegistryKind::LineType(LineFile::PortedToWireless) => {
             (LineFile::PortedToLandline, &["towireline", "tolandline"])
@@ -27,6 +27,12 @@ pub fn check_names(kind: RegistryKind, lists: &Lists) -> Result<(), Error> {
         RegistryKind::LineType(LineFile::PortedToLandline) => (LineFile::PortedToWireless, &["towireless"]),
         _ => return Ok(()),
     };
+    let has_ranges = |list: &&FileSummary| list.read_as.columns.len() > 1 || list.numbers > list.lines;
+    if let Some(list) = lists.files.iter().flat_map(|file| &file.lists).find(has_ranges) {
+        let why =
+            "a row has several numbers, which may be a range; load the NORANGE file, which has one number per line";
+        return Err(Error::DoesNotFit(format!("{}: {why}", list.name)));
+    }
     let mut names = lists.files.iter().flat_map(|file| file.lists.iter().map(|list| &list.name).chain([&file.name]));
     match names.find(|name| phrases.iter().any(|phrase| plain_name(name).contains(phrase))) {
         Some(name) => Err(Error::DoesNotFit(format!(

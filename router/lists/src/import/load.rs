@@ -184,7 +184,7 @@ impl Imports {
             ));
         }
         let (lists, add) = (read::read(files, how, progress).await?, asked.add || asked.remove);
-        line_type::check_names(registry.kind, &lists)?;
+        line_type::check_files(registry.kind, &lists)?;
         let mut notes = Vec::new();
         let mut scope = Scope::settle(registry.kind, &asked.declaration, &lists, &mut notes)?;
         let before = registry.active_version().map(|(_, content)| &content.coverage);

@@ -55,7 +55,7 @@ pub fn lay_over(base: &Settings, given: &v1::RegistrySettings, kind: RegistryKin
         schedule: schedule(base, given, fetch.as_ref(), kind, &jurisdiction)?,
         jurisdiction,
         enabled: given.enabled.unwrap_or(base.enabled),
-        max_age_days: bounded("max_age_days", given.max_age_days, base.max_age_days, 1, MAX_AGE_DAYS)?,
+        max_age_days: bounded("max_age_days", given.max_age_days, base.max_age_days, 1, longest_age(kind))?,
         keep_versions: bounded("keep_versions", given.keep_versions, base.keep_versions, 1, MAX_KEPT)?,
         guard: Guard {
             shrink_percent: percent("guard.shrink_percent", given.shrink, base.guard.shrink_percent, 100)?,
@@ -98,6 +98,11 @@ pub fn lay_over(base: &Settings, given: &v1::RegistrySettings, kind: RegistryKin
 fn short_text(field: &'static str, given: &Option<String>, base: &str) -> Result<String, Invalid> {
     let text = given.as_deref().unwrap_or(base);
     Invalid::limit(field, text, MAX_ID_BYTES).map(|()| text.to_owned())
+}
+
+/// The greatest maximum age that a registry of this type can have.
+fn longest_age(kind: RegistryKind) -> u16 {
+    if let RegistryKind::LineType(file) = kind { file.max_age_days(MAX_AGE_DAYS) } else { MAX_AGE_DAYS }
 }
 
 /// Values that are still the defaults of the old country become those of the new one, such as after a change of `default_country`.
