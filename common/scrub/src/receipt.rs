@@ -266,6 +266,9 @@ fn advice(answer: &v1::PackedAnswer) -> String {
         (None, PackedVerdict::Restored) => {
             "the cluster was restored from a backup; re-enter the later opt-outs, then run `dnc backup confirm`".into()
         }
+        (None, PackedVerdict::NoConsent) => {
+            "the consent that this kind of call needs is not on record; import your consents, or name the calls' brand or technology".into()
+        }
         (None, _) => "check one of these numbers with `dnc check` to see the cause".into(),
     }
 }
