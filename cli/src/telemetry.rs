@@ -31,13 +31,14 @@ pub const DEV: &str =
 /// Whose spans are traced, whatever is logged: our own, not those of the libraries below.
 const TRACED: [&str; 5] = ["dnc_router", "dnc_node", "dnc_meta", "dnc_meta_client", "dnc_consensus"];
 /// The crates that `dnc_router` is made of. Who names it in a filter means them too.
-const ROUTERS: [&str; 13] = [
+const ROUTERS: [&str; 14] = [
     "dnc_admin",
     "dnc_audit",
     "dnc_clock",
     "dnc_cluster",
     "dnc_events",
     "dnc_files",
+    "dnc_integrations",
     "dnc_keyring",
     "dnc_lists",
     "dnc_optouts",

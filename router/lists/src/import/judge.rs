@@ -212,7 +212,7 @@ mod tests {
     fn an_area_without_a_number_is_an_objection_where_coverage_makes_numbers_clear() {
         let areas = [("201", 5), ("202", 0)];
         for kind in RegistryKind::ALL.into_iter().filter(|kind| !kind.is_live()) {
-            let covers = matches!(kind, RegistryKind::Federal | RegistryKind::State);
+            let covers = kind.is_official() || kind.is_line_type();
             assert_eq!(against(kind, "2026-11-20", &areas, None).len(), usize::from(covers), "{kind}");
         }
         // Once it was accepted it is so again; release 0.1 asked nobody.
