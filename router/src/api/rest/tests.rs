@@ -107,10 +107,19 @@ async fn a_listed_number_has_this_form() {
             "file": "2026-11-9_201_x.txt",
             "file_sha256": "07".repeat(32),
         }],
+        "list_verdict": "LISTED",
         "revision": revision,
         "checked_at": "now",
         "call_id": "call-7",
     });
+    // The hours depend on the time of day, and the version on the rules.
+    let stable = |mut body: Value| {
+        let [hours, consent] = ["hours", "consent"].map(|name| body.as_object_mut().and_then(|it| it.remove(name)));
+        let (hours, consent) = (hours.expect("hours"), consent.expect("consent"));
+        assert_eq!([&hours["places"], &hours["time_zones"]], [&json!(["US-NJ"]), &json!(["America/New_York"])]);
+        assert_eq!([&hours["mode"], &consent["required"], &consent["recorded"]], ["report", "written", "none"]);
+        stable(body)
+    };
     let asked = json!({"phone_number": "(201) 555-0100", "call_id": "call-7", "checked_by": "me"});
     let by_body = expect(&fake, post("/api/v1/dnc/check", &asked), StatusCode::OK).await;
     assert_eq!(stable(by_body), expected);
