@@ -110,8 +110,8 @@ test('a token that is about to expire is renewed once for all requests, and the 
   await go(tab, 'Rules');
   await go(tab, 'Overview');
   await sees(tab, "You can't call right now");
+  await until('the token is renewed', async () => (await stored()).key !== first.key);
   const renewed = await stored();
-  assert.notEqual(renewed.key, first.key);
   assert.ok(renewed.sso.lifetime > 4);
   // The provider revokes the grant if a refresh token is used twice.
   assert.deepEqual([...new Set(cluster.events)], ['authorization_code', 'refresh_token']);
