@@ -75,7 +75,7 @@ function describe({ code, message, fix }, list) {
     ];
   if (code === 'backup_off') return ['Automatic backups are off', 'If the servers are lost, so are your opt-outs.'];
   const [title, ...rest] = sentence(message).split(': ');
-  // The fix is for whoever runs the servers, and usually is a command.
+  // The fix is for an operator, and is usually a command.
   return [
     title,
     [

@@ -30,7 +30,7 @@ impl Store {
         let path = format!("{backup}/{file}");
         let options = WriteOptions { chunk: Some(PART), ..WriteOptions::default() };
         let writer = self.operator.writer_options(&path, options).await.map_err(|why| failed("write", &path, &why))?;
-        // Whoever looks for a backup reads its manifest, with or without keys.
+        // The manifest must be readable with or without keys, so that a backup can be found.
         let sealer = if [manifest::MANIFEST, HEAD].contains(&file) { None } else { Sealer::begin(&self.keys, &path) };
         let (sealer, buffer) = sealer.map_or_else(Default::default, |(sealer, head)| (Some(sealer), head));
         let mut sink = Sink { writer, sealer, path, buffer: Vec::with_capacity(PIECE), hash: Sha256::new(), bytes: 0 };
