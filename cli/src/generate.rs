@@ -8,12 +8,11 @@ use std::time::Instant;
 
 use anyhow::{Context, Result};
 use clap::ValueEnum;
+use dnc_commands::args::Output;
+use dnc_commands::output;
 use dnc_core::generate::{NationalList, ftc_line};
 use dnc_core::number::PhoneNumber;
 use serde::Serialize;
-
-use crate::args::Output;
-use crate::output;
 
 /// Bytes that are written at a time.
 const BUFFER: usize = 1 << 20;

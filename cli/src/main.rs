@@ -7,32 +7,29 @@ mod admin;
 mod args;
 mod bench;
 mod cert;
-mod commands;
 mod config;
-mod connection;
 mod dev;
+mod drill;
 mod folder;
 mod generate;
-mod health;
 mod listen;
 mod metric_catalog;
-mod mistyped;
-mod output;
 mod panics;
 mod recorder;
 mod roles;
 mod secret_key;
-mod shutdown;
 mod telemetry;
 mod vitals;
+mod witness;
 
 use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::Context;
 use clap::FromArgMatches;
+use dnc_commands::{self as commands, connection, health, mistyped, output};
 
-use self::args::{Args, Command};
+use self::args::{Args, AuditCommand, BackupCommand, Command};
 
 // Tests count what is allocated (`dev/allocations.rs`).
 #[cfg(not(test))]
@@ -83,7 +80,8 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Import(asked) => commands::import::run(asked).await,
         Command::Registry(asked) => commands::registry::run(asked).await,
         Command::Suppress(asked) => commands::suppress::run(asked).await,
-        Command::Audit(asked) => commands::audit::run(asked).await,
+        Command::Audit(AuditCommand::Witness(asked)) => asked.run().await.map(|()| ExitCode::SUCCESS),
+        Command::Audit(AuditCommand::Client(asked)) => commands::audit::run(*asked).await,
         Command::Events(asked) => commands::events::run(asked).await,
         Command::Webhook(asked) => commands::webhook::run(asked).await,
         Command::Review(asked) => commands::review::run(asked).await,
@@ -103,7 +101,8 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Cluster(asked) => commands::cluster::run(asked).await,
         Command::Doctor(asked) => commands::doctor::run(asked).await,
         Command::Top(asked) => commands::cluster::top::run(asked).await,
-        Command::Backup(asked) => commands::backup::run(asked).await,
+        Command::Backup(BackupCommand::Drill(asked)) => asked.run(&commands::backup::Bar::default()).await,
+        Command::Backup(BackupCommand::Client(asked)) => commands::backup::run(asked).await,
         Command::Cert(asked) => cert::run(asked),
         Command::Context(asked) => connection::contexts::run(asked),
         Command::Health(asked) => health::run(asked).await,

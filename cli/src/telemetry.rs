@@ -31,21 +31,29 @@ pub const DEV: &str =
 /// Whose spans are traced, whatever is logged: our own, not those of the libraries below.
 const TRACED: [&str; 5] = ["dnc_router", "dnc_node", "dnc_meta", "dnc_meta_client", "dnc_consensus"];
 /// The crates that `dnc_router` is made of. Who names it in a filter means them too.
-const ROUTERS: [&str; 14] = [
-    "dnc_admin",
+const ROUTERS: [&str; 22] = [
+    "dnc_api",
     "dnc_audit",
+    "dnc_backup",
     "dnc_clock",
     "dnc_cluster",
+    "dnc_compliance",
+    "dnc_console",
     "dnc_events",
     "dnc_files",
     "dnc_integrations",
     "dnc_keyring",
     "dnc_lists",
+    "dnc_operate",
     "dnc_optouts",
     "dnc_pipeline",
     "dnc_read",
     "dnc_remote",
+    "dnc_reports",
+    "dnc_scrub_service",
+    "dnc_server",
     "dnc_shortcut",
+    "dnc_tenants",
 ];
 /// How long one export of traces may take.
 const EXPORT_LIMIT: Duration = Duration::from_secs(3);
@@ -151,10 +159,16 @@ impl Telemetry {
 
 /// The filter, with what it says of the router said of the crates that it is made of. What it says of those itself comes later, and counts.
 fn with_crates(filter: &str) -> String {
-    let of_router = filter.split(',').filter_map(|part| part.trim().strip_prefix("dnc_router"));
-    let levels = of_router.filter(|level| level.is_empty() || level.starts_with('='));
-    let added = levels.flat_map(|level| ROUTERS.map(|name| format!("{name}{level},")));
-    added.collect::<String>() + filter
+    let expand = |alias: &str, crates: &[&str]| -> String {
+        let levels = filter.split(',').filter_map(|part| part.trim().strip_prefix(alias));
+        let levels = levels.filter(|level| level.is_empty() || level.starts_with('='));
+        levels.flat_map(|level| crates.iter().map(move |name| format!("{name}{level},"))).collect()
+    };
+    // Released filters can name crates that have since been split.
+    expand("dnc_router", &ROUTERS)
+        + &expand("dnc_admin", &["dnc_backup", "dnc_operate", "dnc_reports", "dnc_tenants"])
+        + &expand("dnc_audit", &["dnc_compliance"])
+        + filter
 }
 
 #[cfg(test)]
@@ -170,11 +184,13 @@ mod tests {
         let whole = with_crates("info, dnc_router=debug");
         assert!(whole.ends_with(",info, dnc_router=debug"), "{whole}");
         let router = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../router");
-        let crates = router.read_dir().unwrap().flatten().filter(|entry| entry.path().join("Cargo.toml").exists());
-        // `load` is the load generator of `dnc bench`.
-        for name in crates.map(|entry| entry.file_name()).filter(|name| name != "load") {
-            assert!(whole.contains(&format!("dnc_{}=debug,", name.display())), "{name:?} is not in {whole}");
+        let entries =
+            ["", "check", "services"].into_iter().flat_map(|group| router.join(group).read_dir().unwrap().flatten());
+        for manifest in entries.filter_map(|entry| std::fs::read_to_string(entry.path().join("Cargo.toml")).ok()) {
+            let name = manifest.split('"').nth(1).unwrap().replace('-', "_");
+            assert!(whole.contains(&format!("{name}=debug,")), "{name} is not in {whole}");
         }
+        assert!(with_crates("dnc_admin=debug").contains("dnc_backup=debug,"));
         assert_eq!(with_crates("dnc_router::api=debug"), "dnc_router::api=debug");
     }
 

@@ -120,8 +120,22 @@ impl Operation {
     }
 
     pub fn tag(&self) -> Option<String> {
-        let tag = extension(self.method.parent_pool(), &self.method.parent_service().options(), "dnc.v1.openapi_tag");
-        tag.as_str().filter(|tag| !tag.is_empty()).map(str::to_owned)
+        self.service_option("dnc.v1.openapi_tag")
+    }
+
+    /// The router service that implements the operation.
+    pub fn owner(&self) -> Option<String> {
+        self.options.text("owner").or_else(|| self.service_option("dnc.v1.owner"))
+    }
+
+    fn service_option(&self, name: &str) -> Option<String> {
+        let value = extension(self.method.parent_pool(), &self.method.parent_service().options(), name);
+        value.as_str().filter(|text| !text.is_empty()).map(str::to_owned)
+    }
+
+    /// The HTTP/2 path of the RPC.
+    pub fn path(&self) -> String {
+        format!("/{}/{}", self.method.parent_service().full_name(), self.method.name())
     }
 
     pub fn is_stream(&self) -> bool {

@@ -23,7 +23,7 @@ pub fn table(operations: &[Operation]) -> Result<String> {
                 "Endpoint {{ method: {method:?}, path: {path:?}, access: {access}, weight: Weight::{weight}, {rest} }},"
             )
         };
-        row("POST", &format!("/{}/{}", method.parent_service().full_name(), method.name()), options)?;
+        row("POST", &operation.path(), options)?;
         for route in routes {
             row(&route.method, &route.path, &route.options)?;
         }

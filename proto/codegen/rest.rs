@@ -1,5 +1,5 @@
-//! Generates the unary REST handlers with their OpenAPI annotations, for `router/src/api/rest/handlers.rs`. Each handler
-//! builds the request message and calls the `Call` method of the RPC's name.
+//! Generates the unary REST handlers with their OpenAPI annotations. Each handler builds the request message
+//! and calls the service's method of the RPC's name.
 
 use std::fmt::Write;
 
@@ -23,8 +23,8 @@ struct Handler {
     statements: String,
 }
 
-/// The handlers, and the functions `brief`, `keyed` and `long` that return their routes.
-pub fn handlers(operations: &[Operation]) -> Result<String> {
+/// The handlers, and the function `rest` that returns their routes.
+pub fn handlers(operations: &[&Operation]) -> Result<String> {
     let mut code = String::new();
     let mut groups = ["brief", "keyed", "long"].map(|name| (name, String::new()));
     for operation in operations {
@@ -40,10 +40,11 @@ pub fn handlers(operations: &[Operation]) -> Result<String> {
             writeln!(groups[group].1, ".routes(routes!({id}))")?;
         }
     }
-    for (name, routes) in groups {
-        writeln!(code, "pub fn {name}() -> OpenApiRouter<State> {{\nOpenApiRouter::new()\n{routes}}}")?;
+    code += "pub fn rest(api: &Arc<Api>, routes: &mut Routes) {\n";
+    for (name, routes) in groups.iter().filter(|(_, routes)| !routes.is_empty()) {
+        writeln!(code, "routes.{name}.push(OpenApiRouter::new()\n{routes}.with_state(Arc::clone(api)));")?;
     }
-    Ok(code)
+    Ok(code + "}\n")
 }
 
 fn handler(id: &str, operation: &Operation, route: &Route) -> Result<String> {
@@ -87,7 +88,7 @@ fn handler(id: &str, operation: &Operation, route: &Route) -> Result<String> {
     Ok(format!(
         "{items}#[utoipa::path({method}, path = {path:?}, operation_id = {id:?}, tag = {tag:?}, summary = {summary:?},
             {description} params({parameters}), {annotation})]
-        async fn {id}(call: Call, {arguments}) -> Result<Response, Problem> {{\n{statements}}}\n"
+        async fn {id}(State(api): State<Arc<Api>>, call: Call, {arguments}) -> Result<Response, Problem> {{\n{statements}}}\n"
     ))
 }
 
@@ -181,7 +182,7 @@ impl Handler {
         };
         writeln!(
             self.statements,
-            "let response = call.{}({tenant}request).await.map_err({problem})?;",
+            "let response = api.{}(&call, {tenant}request).await.map_err({problem})?;",
             operation.name()
         )?;
         if let Some(detail) = route.options.text("zero_detail") {

@@ -54,7 +54,7 @@ mod details {
     include!(concat!(env!("OUT_DIR"), "/details.rs"));
 }
 
-// `grpc_services!` and `rest_handlers!` for the router, `client_methods!` for the Rust client.
+// `handlers!` for the router's services, `client_methods!` for the Rust client.
 include!(concat!(env!("OUT_DIR"), "/macros.rs"));
 
 /// Header and metadata key under which a request and its response name the tenant.

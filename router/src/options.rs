@@ -1,25 +1,19 @@
 //! What can be set about a router, and every limit that it keeps.
 
 use std::path::PathBuf;
-use std::str::FromStr;
 use std::time::Duration;
 
-use http::Uri;
-use serde::{Deserialize, Serialize};
-
-use dnc_admin::backup::BackupOptions;
+use dnc_api::Origin;
 use dnc_audit::AuditOptions;
+use dnc_backup::BackupOptions;
 use dnc_events::EventOptions;
 use dnc_integrations::{IntegrationOptions, RespOptions, SipOptions};
 use dnc_lists::import::ImportOptions;
 use dnc_lists::schedule::BadSchedule;
-use dnc_remote::SyncOptions;
-
 use dnc_pipeline::jwt::JwtOptions;
-use dnc_pipeline::{Mode, TenantLimit};
-
-/// Numbers of one stream that are being checked at once.
-pub const STREAM_WINDOW: usize = 256;
+use dnc_pipeline::{Limits, Mode, TenantLimit};
+use dnc_remote::SyncOptions;
+use serde::{Deserialize, Serialize};
 
 /// A router's settings.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -106,16 +100,6 @@ pub struct Options {
     pub sip: SipOptions,
 }
 
-/// Where a page comes from, as browsers say it: scheme, host, and port unless it is the scheme's own.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
-pub struct Origin(String);
-
-/// Text that is no origin.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("invalid origin `{0}`: expected a URL without a path, such as https://crm.example or http://localhost:3000")]
-pub struct BadOrigin(String);
-
 /// Settings that make no router.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum BadOptions {
@@ -148,45 +132,6 @@ pub enum BadOptions {
         /// The most it can be.
         max: u64,
     },
-}
-
-// === impl Origin ===
-
-impl Origin {
-    /// As browsers send it.
-    pub fn as_str(&self) -> &str {
-        &self.0
-    }
-}
-
-impl FromStr for Origin {
-    type Err = BadOrigin;
-
-    fn from_str(text: &str) -> Result<Self, BadOrigin> {
-        let bad = || BadOrigin(text.into());
-        // A browser's address line ends with a slash.
-        let given = text.trim().trim_end_matches('/').to_ascii_lowercase();
-        let uri: Uri = given.parse().map_err(|_| bad())?;
-        let authority = uri.authority().filter(|authority| !authority.as_str().contains('@')).ok_or_else(bad)?;
-        match uri.scheme_str() {
-            Some(scheme @ ("http" | "https")) if given == format!("{scheme}://{authority}") => Ok(Self(given)),
-            _ => Err(bad()),
-        }
-    }
-}
-
-impl TryFrom<String> for Origin {
-    type Error = BadOrigin;
-
-    fn try_from(text: String) -> Result<Self, BadOrigin> {
-        text.parse()
-    }
-}
-
-impl From<Origin> for String {
-    fn from(origin: Origin) -> String {
-        origin.0
-    }
 }
 
 // === impl Options ===
@@ -301,6 +246,30 @@ impl Options {
         Ok(())
     }
 
+    pub(crate) fn limits(&self) -> Limits {
+        let &Self { max_in_flight, max_connections, max_bulk_grpc, max_bulk_rest, .. } = self;
+        let (deadline, max_request_memory) = (self.deadline(), self.request_memory());
+        Limits { deadline, max_in_flight, max_request_memory, max_connections, max_bulk_grpc, max_bulk_rest }
+    }
+
+    pub(crate) fn api(&self) -> dnc_api::Settings {
+        dnc_api::Settings {
+            authentication: self.authentication,
+            allowed_origins: self.allowed_origins.clone(),
+            check_deadline: self.deadline(),
+            write_deadline: self.write_deadline(),
+            header_read: self.header_read(),
+            max_connection_age: self.max_connection_age(),
+            max_body_bytes: self.max_body_bytes,
+            max_bulk_rest: self.max_bulk_rest,
+            max_upload_bytes: self.max_upload_bytes,
+            upload_idle: Duration::from_secs(self.import.idle_s),
+            spool_dir: self.spool_dir.clone(),
+            shortcut: self.shortcut,
+            is_drill: self.is_drill,
+        }
+    }
+
     /// What of it is for lists.
     pub fn lists(&self) -> dnc_lists::Options {
         dnc_lists::Options {
@@ -359,21 +328,6 @@ mod tests {
         let open = Options { tenant_limits, ..with_peer() };
         assert_eq!(open.check(), Err(BadOptions::LimitsWithoutKeys));
         assert_eq!(Options { authentication: Mode::Required, ..open }.check(), Ok(()));
-    }
-
-    #[test]
-    fn origins_are_read_as_people_copy_them_and_nothing_else_is_one() {
-        for (given, read) in [
-            ("https://crm.example", "https://crm.example"),
-            ("HTTP://Localhost:3000/", "http://localhost:3000"),
-            (" https://[::1]:8443 ", "https://[::1]:8443"),
-        ] {
-            assert_eq!(given.parse::<Origin>().map(String::from), Ok(read.into()));
-        }
-        for bad in ["", "*", "crm.example", "https://", "https://a/b", "https://me@a", "ftp://a", "https://a?b", "null"]
-        {
-            assert_eq!(bad.parse::<Origin>(), Err(BadOrigin(bad.into())), "{bad}");
-        }
     }
 
     #[test]

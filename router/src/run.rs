@@ -5,19 +5,21 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dnc_admin::backup::ContinuousBackup;
+use dnc_backup::ContinuousBackup;
 use dnc_clock as clock;
 use dnc_cluster::{ClusterClient, SharedCluster, actor, can_answer};
-use dnc_integrations::{BadSipSettings, Integrations, RespServer, SipServer, Sockets};
+use dnc_integrations::{BadSipSettings, HttpPort, Integrations, RespServer, SipServer, Sockets};
 use dnc_keyring::Keyring;
+use dnc_keyring::api_key::{BadAdminKey, read_key};
 use dnc_keyring::secrets::{BadKey, Secrets};
-use dnc_lists::sync;
 use dnc_meta_client::{CatalogCache, MetaClient, NotOne};
-use dnc_optouts::{rules, sweep};
+use dnc_pipeline::Mode;
+use dnc_pipeline::jwt::{BadJwks, PublicKeys, Tokens};
 use dnc_read::route::{ReadPolicy, ShardClient, gossip};
+use dnc_server::{HttpApp, grpc, rest, serve_grpc, serve_http};
 use dnc_tls::Tls;
-use futures::TryFutureExt;
 use futures::future::BoxFuture;
+use futures::{FutureExt, TryFutureExt};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -26,13 +28,9 @@ use tokio_util::sync::CancellationToken;
 use tonic_health::server::HealthReporter;
 use tracing::{info, warn};
 
-use crate::api::state::State;
-use crate::api::{grpc, rest};
+use crate::integrations::IntegrationRoutes;
 use crate::options::{BadOptions, Options};
-use crate::serve::{HttpApp, serve_grpc, serve_http};
-use crate::telemetry;
-use dnc_pipeline::jwt::{BadJwks, PublicKeys, Tokens};
-use dnc_pipeline::{BadAdminKey, Mode, read_key};
+use crate::services::{Services, Startup};
 
 /// Time for what is under way to end when the router stops.
 const SHUTDOWN: Duration = Duration::from_secs(5);
@@ -127,7 +125,7 @@ async fn run_on(
     };
     let tokens = token_keys.clone().map(|keys| Tokens::new(options.jwt.clone(), keys));
     std::fs::create_dir_all(&options.spool_dir).map_err(|why| Error::Spool(options.spool_dir.clone(), why))?;
-    telemetry::initialize();
+    initialize_metrics();
     let grpc_listener = listener(listeners.grpc).map_err(|why| Error::Listen("gRPC", why))?;
     let http_listener = listener(listeners.http).map_err(|why| Error::Listen("HTTP", why))?;
     let tls_if = |is_wanted| if is_wanted { listeners.tls.clone() } else { Tls::clear() };
@@ -143,7 +141,6 @@ async fn run_on(
     let own_listener = own_listener.map(listener).transpose().map_err(|why| Error::Listen("the integrations", why))?;
     let sip = SipServer::load(&options.sip, sip, sip_tls, settings.needs_key)?;
 
-    let serving = CancellationToken::new();
     let cache = CatalogCache::new();
     let tls = listeners.tls;
     let meta = MetaClient::over(tls.clone(), options.meta.clone());
@@ -157,52 +154,41 @@ async fn run_on(
     };
     let seeds = options.nodes.clone();
     let known_at = (options.meta.clone(), options.nodes.clone());
-    let (head, age) = (options.header_read(), options.max_connection_age());
-    let state = State::new(cluster.clone(), Arc::new(options), serving.clone());
-    let state = state.with_secrets(secrets).open_to(admin_key, tokens).with_archive()?;
     actor::name_router(grpc_listener.local_addr().map_or(0, |address| address.port()));
     let address = grpc_listener.local_addr().map_or_else(|_| "unnamed".into(), |address| address.to_string());
-    let state = state.on_router(&address).ready_after(looked.clone());
     meta.set_router(&address, || clock::process().off_ms());
-    let (services, health) = grpc::services(&state)?;
+    let startup = Startup { secrets, admin_key, tokens, address, predecessor_search: looked.clone() };
+    let services = Arc::new(Services::new(cluster.clone(), &options, startup)?);
+    let (context, serving) = (&services.context, &services.context.stop);
+    let (rpcs, health) = grpc::services(context, &services.all)?;
 
-    let (mut background, mut servers) = (JoinSet::new(), JoinSet::new());
+    let mut servers = JoinSet::new();
     let following = dnc_meta_client::follow(meta.clone(), cache.clone(), serving.clone());
     servers.spawn(async { Ok(following.await?) });
+    let mut background: JoinSet<()> = services.all.iter().flat_map(|service| service.tasks(context)).collect();
     background.spawn(gossip::seed(meta, cache.clone(), seeds, serving.clone()));
-    background.spawn(sweep::run(cluster.clone(), clock::process(), serving.clone()));
-    background.spawn(state.counting.clone().run(cluster.clone(), serving.clone()));
-    background.spawn(state.audit.clone().keep_archiving());
-    // It outlasts the servers: a strict check that is under way waits for it.
-    let mut recording = JoinSet::new();
-    recording.spawn(state.audit.recorder().clone().run());
-    recording.spawn(state.violations.clone().run());
-    if !state.options.is_drill {
-        background.spawn(state.webhooks.clone().keep_delivering(serving.clone()));
-        background.spawn(state.syncs.clone().follow_schedules());
-    }
-    background.spawn(state.webhooks.clone().keep_recording(serving.clone()));
-    background.spawn(rules::count(cache.clone(), serving.clone()));
-    background.spawn(state.imports.clone().keep_pruning(serving.clone()));
-    background.spawn(back_up(state.clone(), looked.clone()));
-    background.spawn(look_for_predecessor(state.clone(), looked.clone()));
-    let mut change_log = JoinSet::new();
-    change_log.spawn(ContinuousBackup::new(state.backups.clone()).run());
-    background.spawn(state.operators.clone().measure_zones(serving.clone()));
-    background.spawn(sync::tell_ages(state.cluster.clone(), serving.clone()));
+    background.spawn(services.counters.clone().run(cluster.clone(), serving.clone()));
+    background.spawn(look_for_predecessor(Arc::clone(&services), options.expected_cluster()));
+    // These outlast the servers: a strict check that is in flight waits for its record.
+    let (mut recording, mut change_log) = (JoinSet::new(), JoinSet::new());
+    recording.spawn(services.audit.recorder().clone().run());
+    recording.spawn(services.events.violations().clone().run());
+    change_log.spawn(ContinuousBackup::new(services.backups.clone()).run());
     if let Some(keys) = token_keys {
         background.spawn(keys.follow(serving.clone()));
     }
     background.spawn(say_why_not(cache.clone(), ready.subscribe(), known_at, serving.clone()));
-    let integrations = Integrations::new(integration_services(&state, ready.subscribe()), settings);
-    background.spawn(tell_ready(cache, state.audit.clone(), looked, ready, health, serving.clone()));
+    let integrations = Integrations::new(integration_services(&services, ready.subscribe()), settings);
+    background.spawn(tell_ready(cache, services.audit.clone(), looked, ready, health, serving.clone()));
 
-    servers.spawn(serve_grpc(grpc_listener, tls.clone(), services, state.clone(), serving.clone()));
-    let app = HttpApp { rest: Some(rest::router(state.clone(), metrics)), integrations: Some(integrations.clone()) };
-    servers.spawn(serve_http(http_listener, tls, app, state.pipeline.clone(), head, age, serving.clone()));
+    servers.spawn(serve_grpc(grpc_listener, tls.clone(), rpcs, Arc::clone(context)).map(Ok));
+    let app =
+        |rest, port| HttpApp { rest, integrations: Some(Arc::new(IntegrationRoutes(integrations.clone(), port))) };
+    servers.spawn(
+        serve_http(http_listener, tls, app(Some(services.rest(metrics)), HttpPort::Rest), Arc::clone(context)).map(Ok),
+    );
     if let Some(listener) = own_listener {
-        let app = HttpApp { rest: None, integrations: Some(integrations.clone()) };
-        servers.spawn(serve_http(listener, own_tls, app, state.pipeline.clone(), head, age, serving.clone()));
+        servers.spawn(serve_http(listener, own_tls, app(None, HttpPort::Own), Arc::clone(context)).map(Ok));
     }
     if let Some(listener) = resp {
         let served = RespServer::run(integrations.clone(), listener, resp_tls);
@@ -219,12 +205,12 @@ async fn run_on(
     info!("router shutting down");
     let deadline = Instant::now() + SHUTDOWN;
     serving.cancel();
-    state.imports.finish(deadline).await;
-    state.syncs.finish(deadline).await;
+    services.lists.imports.finish(deadline).await;
+    services.lists.syncs.finish(deadline).await;
     let ended = async {
         while servers.join_next().await.is_some() {}
         while background.join_next().await.is_some() {}
-        state.events.finish().await;
+        services.events.finish().await;
     };
     if tokio::time::timeout_at(deadline, ended).await.is_err() {
         warn!(limit = ?SHUTDOWN, "shutdown timed out with requests in flight");
@@ -237,9 +223,9 @@ async fn run_on(
     };
     let (logged, counted, recorded, published) = tokio::join!(
         logging,
-        state.counting.write(&cluster, last),
-        state.audit.recorder().finish(last),
-        state.violations.write(last)
+        services.counters.write(&cluster, last),
+        services.audit.recorder().finish(last),
+        services.events.violations().write(last)
     );
     if !logged {
         warn!("failed to write the last changes to the backup location before shutdown");
@@ -260,27 +246,29 @@ async fn run_on(
     }
 }
 
-fn integration_services(state: &State, ready: watch::Receiver<bool>) -> dnc_integrations::Services {
+fn integration_services(services: &Services, ready: watch::Receiver<bool>) -> dnc_integrations::Services {
     dnc_integrations::Services {
-        pipeline: state.pipeline.clone(),
-        suppressions: state.suppressions.clone(),
-        cluster: state.cluster.clone(),
-        stop: state.stop.clone(),
+        pipeline: services.context.pipeline.clone(),
+        suppressions: services.opt_outs.suppressions.clone(),
+        cluster: services.context.cluster.clone(),
+        stop: services.context.stop.clone(),
         ready,
     }
 }
 
-/// Waits for the search for a predecessor, whose backups an empty one would hide.
-async fn back_up(state: State, looked: CancellationToken) {
-    if state.stop.run_until_cancelled(looked.cancelled()).await.is_some() {
-        state.backups.clone().follow_schedule().await;
-    }
+async fn look_for_predecessor(services: Arc<Services>, expected: Option<u128>) {
+    let Services { context, audit, backups, .. } = &*services;
+    let search = backups.look_for_predecessor(expected, audit.archive_owner(), context.predecessor_search.clone());
+    context.stop.run_until_cancelled(search).await;
 }
 
-async fn look_for_predecessor(state: State, looked: CancellationToken) {
-    let looking =
-        state.backups.look_for_predecessor(state.options.expected_cluster(), state.audit.archive_owner(), looked);
-    state.stop.run_until_cancelled(looking).await;
+/// Starts the metrics that alerts use at zero, so that their first increase is visible.
+fn initialize_metrics() {
+    dnc_pipeline::telemetry::initialize();
+    dnc_cluster::telemetry::initialize();
+    dnc_lists::telemetry::initialize();
+    dnc_optouts::telemetry::initialize();
+    dnc_events::telemetry::initialize();
 }
 
 fn listener(listener: std::net::TcpListener) -> io::Result<TcpListener> {

@@ -4,11 +4,11 @@ import js from '@eslint/js';
 import globals from 'globals';
 
 export default [
-  { ignores: ['router/console/vendor/', '**/node_modules/'] },
+  { ignores: ['router/console/assets/vendor/', '**/node_modules/'] },
   js.configs.recommended,
   { rules: { eqeqeq: 'error', 'no-var': 'error', 'prefer-const': 'error' } },
   {
-    files: ['router/console/**'],
+    files: ['router/console/assets/**'],
     languageOptions: { globals: globals.browser },
     rules: {
       'no-console': 'error',
@@ -19,7 +19,7 @@ export default [
       ],
     },
   },
-  { files: ['router/console/api.js'], rules: { 'no-restricted-globals': ['error', 'localStorage'] } },
+  { files: ['router/console/assets/api.js'], rules: { 'no-restricted-globals': ['error', 'localStorage'] } },
   // Tests have functions that run in the browser.
   { files: ['tests/console/**'], languageOptions: { globals: { ...globals.node, ...globals.browser } } },
 ];

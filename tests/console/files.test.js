@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 
-import { RECIPES } from '../../router/console/pages/integrations/recipes.js';
+import { RECIPES } from '../../router/console/assets/pages/integrations/recipes.js';
 import { declarations } from './support/api-types.js';
 import { FROM_SOURCE } from './support/browser.js';
 import { Cluster } from './support/cluster.js';

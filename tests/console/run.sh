@@ -7,7 +7,7 @@
 #   run.sh screenshots    regenerates docs/console/*.png, compressed if pngquant is installed
 #   run.sh types          regenerates types/api.d.ts from the binary's OpenAPI document
 #
-# CONSOLE_FROM_SOURCE=1 serves router/console/ from disk instead of from the binary. CHROMIUM is the path of the browser.
+# CONSOLE_FROM_SOURCE=1 serves router/console/assets/ from disk instead of from the binary. CHROMIUM is the path of the browser.
 set -euo pipefail
 
 if [[ ${DNC:-} == */* ]]; then DNC=$(realpath "$DNC"); fi
@@ -24,14 +24,14 @@ fi
 PATH=$PWD/$here/node_modules/.bin:$PATH
 
 formatting() {
-    prettier --config $here/prettier.json --log-level warn "$1" router/console $here \
-        '!router/console/vendor' "!$here/types/api.d.ts" "!$here/package-lock.json"
+    prettier --config $here/prettier.json --log-level warn "$1" router/console/assets $here \
+        '!router/console/assets/vendor' "!$here/types/api.d.ts" "!$here/package-lock.json"
 }
 
 case ${1:-} in
     lint)
         tsc --project $here
-        eslint --config $here/eslint.config.js --max-warnings 0 router/console $here
+        eslint --config $here/eslint.config.js --max-warnings 0 router/console/assets $here
         formatting --check
         ;;
     format) formatting --write ;;

@@ -5,11 +5,12 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result};
 use clap_complete::Shell;
+use dnc_commands::args::Output;
+use dnc_commands::output;
 use dnc_core::release::{LEVEL, VERSION};
 use serde_json::json;
 
-use super::{Output, grammar};
-use crate::output;
+use super::grammar;
 
 /// Arguments of `dnc completions`.
 #[derive(clap::Args)]

@@ -38,84 +38,86 @@ pub enum Command {
     /// Check phone numbers against the Do-Not-Call lists.
     ///
     /// Exit codes: 0 if all numbers are CLEAR (or match --expect), 1 if at least one is not, 2 if at least one could not be checked.
-    Check(crate::commands::check::Check),
+    Check(dnc_commands::check::Check),
     /// Scrub a lead file: split it into rows that may be called and rows that may not, with a receipt.
     ///
     /// Exit codes: 0 on success, 1 if the results are complete but some numbers are UNKNOWN, 2 on failure (no results are written).
-    Scrub(crate::commands::scrub::ScrubArgs),
+    Scrub(dnc_commands::scrub::ScrubArgs),
     /// Show whether the calling hours allow a call to a number, and until or from when. It does not check the lists.
     ///
     /// Exit codes: 0 if the call is allowed, 1 if it is not, 2 on failure.
-    Hours(crate::commands::hours::Hours),
+    Hours(dnc_commands::hours::Hours),
     /// Manage calling hours and consent: modes, defaults, rules and closures.
-    Policy(crate::commands::policy::PolicyArgs),
+    Policy(dnc_commands::policy::PolicyArgs),
     /// Import list files into a registry as a new version.
-    Import(crate::commands::import::Import),
+    Import(dnc_commands::import::Import),
     /// Manage registries, such as the National DNC Registry, state lists and litigator lists.
-    Registry(crate::commands::registry::RegistryArgs),
+    Registry(dnc_commands::registry::RegistryArgs),
     /// Manage opt-outs: your internal DNC list.
     ///
     /// Exit codes: 0 on success, 1 on partial success (the output names what failed), 2 on failure.
     #[command(visible_alias = "optout")]
-    Suppress(crate::commands::suppress::SuppressArgs),
+    Suppress(dnc_commands::suppress::SuppressArgs),
     /// Search, prove, verify and export the audit log of checks, changes and calls.
-    Audit(crate::commands::audit::AuditArgs),
+    #[command(subcommand)]
+    Audit(AuditCommand),
     /// Show events: opt-outs, list updates, gate violations and checks.
-    Events(crate::commands::events::Events),
+    Events(dnc_commands::events::Events),
     /// Send events to other systems, and receive STOP messages from Twilio, Telnyx and Bandwidth.
-    Webhook(crate::commands::webhook::WebhookArgs),
+    Webhook(dnc_commands::webhook::WebhookArgs),
     /// Review text replies that may be opt-outs. Calls to their numbers are blocked meanwhile.
-    Review(crate::commands::review::ReviewArgs),
+    Review(dnc_commands::review::ReviewArgs),
     /// Start enforcing a registry gradually on live calls, and see which calls it would have blocked.
-    Rollout(crate::commands::rollout::RolloutArgs),
+    Rollout(dnc_commands::rollout::RolloutArgs),
     /// Import a dialer's call log, and list the calls that were violations.
-    Calls(crate::commands::calls::CallsArgs),
+    Calls(dnc_commands::calls::CallsArgs),
     /// Show the compliance report for a period: checks, violations, safe harbor requirements and list ages.
     ///
     /// Exit codes: 0 if the report was created, with or without violations; 2 if it was not, or if the audit log could not be read.
-    Report(crate::commands::report::Report),
+    Report(dnc_commands::report::Report),
     /// Show the size of each list and today's check counts.
-    Stats(crate::commands::report::StatsArgs),
+    Stats(dnc_commands::report::StatsArgs),
     /// Manage rules, which block all numbers that match a pattern.
-    Rule(crate::commands::rule::RuleArgs),
+    Rule(dnc_commands::rule::RuleArgs),
     /// Manage tenants: their registry subscriptions, required coverage and settings.
-    Tenant(crate::commands::tenant::TenantArgs),
+    Tenant(dnc_commands::tenant::TenantArgs),
     /// Create, list, rotate and revoke API keys.
-    Key(crate::commands::key::KeyArgs),
+    Key(dnc_commands::key::KeyArgs),
     /// Manage exemptions: an established business relationship (EBR) or written consent that overrides a federal or state listing.
     ///
     /// Exit codes: 0 on success, 1 on partial success (the output names what failed), 2 on failure.
-    Exempt(crate::commands::exempt::ExemptArgs),
+    Exempt(dnc_commands::exempt::ExemptArgs),
     /// Decrypt an export that was written with `--encrypt-with`. Works offline.
-    Decrypt(crate::commands::encryption::Decrypt),
+    Decrypt(dnc_commands::encryption::Decrypt),
     /// Erase the personal data stored with a number, and show what is retained and why.
     ///
     /// Permanently deletes names, notes, sources and the proofs of entries that are no longer active. It is safe to retry.
-    Erase(crate::commands::erase::Erase),
+    Erase(dnc_commands::erase::Erase),
     /// Download a registry's list from its source now, or show past syncs.
     ///
     /// Exit codes: 0 if the sync started or succeeded, 1 if a sync that the command waited for failed, was held or was rejected, 2 if no sync was started.
-    Sync(crate::commands::sync::SyncArgs),
+    Sync(dnc_commands::sync::SyncArgs),
     /// Show cluster health, move replicas, and add or remove nodes.
     ///
     /// Exit codes: 0 on success or if healthy, 1 if unhealthy or if a plan that the command waited for was canceled, 2 on failure.
-    Cluster(crate::commands::cluster::ClusterArgs),
+    Cluster(dnc_commands::cluster::ClusterArgs),
     /// Show everything that needs attention, with the fix for each: lists, rollouts, webhooks, keys, backups and the cluster.
     ///
     /// Exit codes: 0 if no finding is critical, 1 if one is, 2 on failure.
-    Doctor(crate::commands::doctor::Doctor),
+    Doctor(dnc_commands::doctor::Doctor),
     /// Show a live view of the cluster: health, checks, nodes, shards and replica moves.
-    Top(crate::commands::cluster::top::Top),
+    Top(dnc_commands::cluster::top::Top),
     /// Create, list, verify and restore backups, in a directory or in object storage.
-    Backup(crate::commands::backup::BackupArgs),
+    #[command(subcommand)]
+    Backup(BackupCommand),
     /// Create and inspect the cluster's mTLS certificates.
     Cert(crate::cert::CertArgs),
     /// Save named connections to clusters, and switch between them.
-    Context(crate::connection::contexts::ContextArgs),
+    Context(dnc_commands::connection::contexts::ContextArgs),
     /// Check whether a process is ready, for example as a container health check.
     ///
     /// Exit codes: 0 if ready, 1 if not ready, 2 if it does not respond.
-    Health(crate::health::Health),
+    Health(dnc_commands::health::Health),
     /// Generate a list of random numbers for testing, up to the size of the National DNC Registry.
     Generate(crate::generate::Generate),
     /// Run a load test against routers, or generate the lists for one.
@@ -128,53 +130,23 @@ pub enum Command {
     Version(manual::Version),
 }
 
-/// The help heading of the connection flags, which follows a command's own flags.
-const CONNECTION: &str = "Connection";
-
-/// The connection and output flags of every client command.
-#[derive(clap::Args, Clone)]
-pub struct Caller {
-    /// gRPC URLs of the routers, tried in order. Default: those of the current context, or http://127.0.0.1:7400.
-    #[arg(long, value_name = "URL", env = "DNC_ROUTER", value_delimiter = ',', help_heading = CONNECTION)]
-    pub router: Vec<String>,
-    /// A saved connection (see `dnc context`) to use instead of --router.
-    #[arg(long, value_name = "NAME", env = "DNC_CONTEXT", help_heading = CONNECTION)]
-    pub context: Option<String>,
-    /// CA certificate file for https:// routers.
-    #[arg(long, value_name = "FILE", env = "DNC_CA", help_heading = CONNECTION)]
-    pub ca: Option<PathBuf>,
-    /// The tenant to act for. Default: the API key's tenant, or `default`.
-    #[arg(long, value_name = "NAME", env = "DNC_TENANT", help_heading = CONNECTION)]
-    pub tenant: Option<String>,
-    /// File that contains the API key. Default: the key in the DNC_API_KEY environment variable.
-    #[arg(long, value_name = "FILE", env = "DNC_KEY_FILE", help_heading = CONNECTION)]
-    pub key_file: Option<PathBuf>,
-    /// Connection timeout in seconds. Raise it to wait out a router restart.
-    #[arg(long, visible_alias = "connect-timeout", value_name = "SECONDS", env = "DNC_CONNECT_LIMIT")]
-    #[arg(default_value = "1.5", value_parser = seconds, help_heading = CONNECTION)]
-    pub connect_limit: Duration,
-    /// Output format.
-    #[arg(short, long, value_enum, default_value_t = Output::Text, display_order = 900)]
-    pub output: Output,
+// The client commands, and one that runs a server.
+#[derive(Subcommand)]
+pub enum AuditCommand {
+    #[command(flatten)]
+    Client(Box<dnc_commands::audit::Command>),
+    /// Run a witness, which co-signs the log's checkpoints as long as the log is append-only.
+    Witness(crate::witness::Witness),
 }
 
-/// Parses a date flag.
-pub fn date(text: &str) -> Result<jiff::civil::Date, &'static str> {
-    text.parse().map_err(|_| "expected a date as YYYY-MM-DD")
-}
-
-fn seconds(text: &str) -> Result<Duration, &'static str> {
-    let seconds = text.parse().ok().filter(|seconds| (0.1..=3_600.0).contains(seconds));
-    seconds.map(Duration::from_secs_f64).ok_or("expected seconds, from 0.1 to 3600")
-}
-
-/// How to print.
-#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Output {
-    /// Human-readable text.
-    Text,
-    /// One line of JSON for each response.
-    Json,
-    /// JSON Lines: like json, but one line for each item of a list.
-    Jsonl,
+// The client commands, and one that runs a server.
+#[derive(Subcommand)]
+pub enum BackupCommand {
+    #[command(flatten)]
+    Client(dnc_commands::backup::Command),
+    /// Test the backups: restore them into a temporary cluster on this machine, and compare it with the running one.
+    ///
+    /// It calls no webhook, and writes to neither the audit archive nor the backup location. Exit codes: 0 if the restored
+    /// data is the same, 1 if it differs, 2 on failure.
+    Drill(crate::drill::Drill),
 }

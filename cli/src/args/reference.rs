@@ -3,8 +3,9 @@
 use std::fmt::Write;
 
 use clap::{Arg, Command};
+use dnc_commands::args::CONNECTION;
 
-use super::{CONNECTION, grammar};
+use super::grammar;
 
 const INTRODUCTION: &str = "# Commands
 

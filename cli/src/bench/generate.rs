@@ -7,14 +7,14 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use anyhow::{Context, Result};
+use dnc_commands::args::Output;
+use dnc_commands::output;
 use dnc_core::generate::{ftc_line, mix};
 use jiff::civil::Date;
 use serde::Serialize;
 
 use super::PopulationArgs;
 use super::population::Population;
-use crate::args::Output;
-use crate::output;
 
 /// Generate lists of synthetic numbers to import before a benchmark. Run `dnc bench` with the same `--numbers`,
 /// `--areas` and `--seed`, so that it knows which numbers are listed.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow};
 use dnc_client::CaFile;
+use dnc_commands::connection::Connection;
 use dnc_core::generate::Random;
 use dnc_load::{Caller, Client, Query, Tally, Way, Window};
 use tokio::task::JoinSet;
@@ -12,7 +13,6 @@ use tokio::task::JoinSet;
 use super::population::Population;
 use super::report::Report;
 use super::{Load, Mode};
-use crate::connection::Connection;
 
 /// Draws numbers for one worker.
 struct Source {

@@ -12,10 +12,10 @@ use std::process::ExitCode;
 
 use anyhow::{Result, ensure};
 use clap::{Subcommand, ValueEnum};
+use dnc_commands::args::Caller;
 use serde::Serialize;
 
 use self::population::Population;
-use crate::args::Caller;
 
 /// Arguments of `dnc bench`.
 #[derive(clap::Args)]

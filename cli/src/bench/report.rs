@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use anyhow::Result;
+use dnc_commands::args::Output;
+use dnc_commands::output;
 use dnc_load::{Tally, Verdicts};
 use serde::Serialize;
 
 use super::{Load, Mode};
-use crate::args::Output;
-use crate::output;
 
 /// The figures, with what they were measured with.
 #[derive(Serialize)]

@@ -11,10 +11,9 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result};
 use clap::{Args, Subcommand};
+use dnc_commands::output;
 use dnc_tls::issue::Authority;
 use dnc_tls::{Certificate, Role};
-
-use crate::output;
 
 /// Names of the files in a folder of a CA, and of a process.
 const CA: &str = "ca.pem";

@@ -6,9 +6,8 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
+use dnc_commands::connection::USUAL_ROUTER;
 use dnc_integrations::Listeners;
-
-use crate::connection::USUAL_ROUTER;
 
 /// Where it is. The lines that begin with `gRPC` and `HTTP` are for scripts too: they do not change.
 pub fn addresses(folder: &Path, grpc: SocketAddr, http: SocketAddr) -> String {

@@ -13,7 +13,9 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::Result;
-use dnc_admin::backup::BackupOptions;
+use dnc_backup::BackupOptions;
+use dnc_commands::connection::contexts::Contexts;
+use dnc_commands::{output, shutdown};
 use dnc_data_dir::Owner;
 use dnc_meta::owner;
 use dnc_router::AuditOptions;
@@ -22,11 +24,10 @@ use tracing::warn;
 
 pub use self::cluster::Cluster;
 use crate::config::Setting;
-use crate::connection::contexts::Contexts;
 use crate::folder::Folder;
 use crate::roles::{exposure, integrations, serve};
 use crate::telemetry::{self, LogFormat};
-use crate::{listen, output, recorder, shutdown};
+use crate::{listen, recorder};
 
 /// How long the cluster may take to be ready.
 pub const READY_LIMIT: Duration = Duration::from_secs(60);

@@ -17,17 +17,18 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::Result;
+use dnc_commands::shutdown;
 use dnc_consensus::Disk;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info};
 
+use crate::admin;
 use crate::config::Setting;
 use crate::listen::{self, Bound};
 use crate::recorder::{self, Metrics};
 use crate::telemetry::{self, LogFormat, Telemetry};
-use crate::{admin, shutdown};
 
 /// Flags that every server takes.
 #[derive(clap::Args, Serialize)]

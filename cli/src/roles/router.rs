@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::Result;
+use dnc_commands::shutdown;
 use dnc_meta::owner;
 use dnc_router::AuthenticationMode;
 use dnc_tls::Role;
@@ -12,11 +13,10 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tracing::{info, warn};
 
-use super::{Common, beside, require, serve, tls};
-use super::{exposure, integrations};
+use super::{Common, beside, exposure, integrations, require, serve, tls};
 use crate::config::{self, Setting};
 use crate::telemetry::{self, LogFormat};
-use crate::{admin, listen, recorder, shutdown};
+use crate::{admin, listen, recorder};
 
 /// Flags of `dnc router`.
 #[derive(clap::Args, Serialize)]

@@ -1,5 +1,7 @@
 //! Keys to encrypt with, which can be changed while what they have sealed is still there: the first one seals, all of them open.
 
+pub mod api_key;
+pub mod seal;
 pub mod secrets;
 
 use std::fmt;

@@ -1,18 +1,29 @@
 //! The receipt as a page that can be printed and filed.
 
+use askama::Template;
 use jiff::Timestamp;
 
 use crate::{FileDigest, Receipt};
 
-const STYLE: &str = "body{font:15px/1.5 system-ui,sans-serif;max-width:56rem;margin:2rem auto;padding:0 1rem}\
-    table{border-collapse:collapse;width:100%}th,td{text-align:left;vertical-align:top;padding:.3rem .6rem;border-bottom:1px solid #ccc}\
-    td{overflow-wrap:anywhere}th{width:16rem;font-weight:600}";
+#[derive(Template)]
+#[template(path = "receipt.html")]
+struct ReceiptPage<'a> {
+    receipt: &'a Receipt,
+    sections: Vec<(&'static str, Vec<(String, String)>)>,
+}
+
+impl ReceiptPage<'_> {
+    /// Adds a section of names and values. Empty values are left out.
+    fn add(&mut self, title: &'static str, rows: impl IntoIterator<Item = (impl Into<String>, String)>) {
+        let rows = rows.into_iter().filter(|(_, value)| !value.is_empty()).map(|(name, value)| (name.into(), value));
+        self.sections.push((title, rows.collect()));
+    }
+}
 
 pub fn page(receipt: &Receipt) -> String {
     let Receipt { rows, input, .. } = receipt;
     let time = |at: Timestamp| at.strftime("%Y-%m-%d %H:%M:%S UTC").to_string();
-    let title = escaped(&format!("Do Not Call scrub receipt for {}", input.name));
-    let mut body = format!("<h1>{title}</h1>\n<p>{}</p>\n", receipt.limits);
+    let mut page = ReceiptPage { receipt, sections: Vec::new() };
     let scrub = [
         ("Valid until", receipt.valid_until.map_or("not determined".into(), time)),
         ("Scrub ID", receipt.scrub_id.clone()),
@@ -23,7 +34,7 @@ pub fn page(receipt: &Receipt) -> String {
         ("Started", time(receipt.started_at)),
         ("Finished", time(receipt.finished_at)),
     ];
-    body += &table("Scrub", scrub);
+    page.add("Scrub", scrub);
     let counts = [
         ("Rows", rows.total),
         ("Clean rows", rows.clean),
@@ -33,31 +44,15 @@ pub fn page(receipt: &Receipt) -> String {
         ("Numbers removed from clean rows", receipt.numbers_blanked),
         ("Formulas escaped", receipt.formulas_escaped),
     ];
-    body += &table("Results", counts.map(|(name, count)| (name, count.to_string())));
-    body += &table("Blocked rows by reason", receipt.blocked_by_reason.iter().map(|(name, it)| (name, it.to_string())));
+    page.add("Results", counts.map(|(name, count)| (name, count.to_string())));
+    page.add("Blocked rows by reason", receipt.blocked_by_reason.iter().map(|(name, it)| (name, it.to_string())));
     let lists =
         receipt.lists.iter().map(|it| (&it.registry, format!("version {}, dated {}", it.version, it.list_date)));
-    body += &table("Lists", lists);
-    body += &table("Phone columns", receipt.tables.iter().map(|it| (&it.name, it.phone_columns.join(", "))));
+    page.add("Lists", lists);
+    page.add("Phone columns", receipt.tables.iter().map(|it| (&it.name, it.phone_columns.join(", "))));
     let file = |it: &FileDigest| (it.name.clone(), format!("{} bytes, SHA-256 {}", it.bytes, it.sha256));
-    body += &table("Files", [input].into_iter().chain(&receipt.outputs).map(file));
+    page.add("Files", [input].into_iter().chain(&receipt.outputs).map(file));
     let advice = receipt.unknown_advice.iter().map(|advice| ("Main cause of UNKNOWN", advice.clone()));
-    body += &table("Notes", advice.chain(receipt.notes.iter().map(|note| ("Note", note.clone()))));
-    format!(
-        "<!doctype html>\n<html lang=\"en\">\n<meta charset=\"utf-8\">\n<meta name=\"viewport\" content=\"width=device-width\">\n\
-         <title>{title}</title>\n<style>{STYLE}</style>\n<main>\n{body}</main>\n</html>\n"
-    )
-}
-
-/// A section of names and values. Empty values are left out, and so is a section without any.
-fn table(title: &str, rows: impl IntoIterator<Item = (impl AsRef<str>, String)>) -> String {
-    let row = |name: &str, value: &str| {
-        format!("<tr><th scope=\"row\">{}</th><td>{}</td></tr>\n", escaped(name), escaped(value))
-    };
-    let rows: String = rows.into_iter().filter(|it| !it.1.is_empty()).map(|it| row(it.0.as_ref(), &it.1)).collect();
-    if rows.is_empty() { rows } else { format!("<h2>{title}</h2>\n<table>\n{rows}</table>\n") }
-}
-
-fn escaped(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
+    page.add("Notes", advice.chain(receipt.notes.iter().map(|note| ("Note", note.clone()))));
+    page.to_string()
 }

@@ -13,6 +13,8 @@
 //! Golden bytes of every type are in `core/tests/golden/`: a change that breaks one of these rules breaks a test.
 //!
 //! The first byte says how the rest is written. [`codec3`] reads what release 0.1 stored.
+//!
+//! The generic functions are `#[inline(never)]`, which lets a crate reuse the instances that its dependencies have compiled.
 
 pub mod codec3;
 
@@ -56,6 +58,7 @@ pub trait Stored: DeserializeOwned {
 }
 
 /// Encodes a value. Equal values give equal bytes as long as they hold no hash maps.
+#[inline(never)]
 pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
     let mut bytes = vec![VERSION];
     value
@@ -65,6 +68,7 @@ pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
 }
 
 /// Decodes what [`encode`] wrote, here or in another release.
+#[inline(never)]
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
     match bytes.split_first() {
         None => Err(CodecError::Empty),
@@ -75,6 +79,7 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
 }
 
 /// Decodes what was stored, by [`encode`] or by release 0.1.
+#[inline(never)]
 pub fn open<T: Stored>(bytes: &[u8]) -> Result<T, CodecError> {
     match bytes.split_first() {
         Some((&codec3::VERSION, body)) => {

@@ -1,8 +1,8 @@
 //! The cluster as a router's services see it: the [`Cluster`] trait, and its implementation over the network, [`ClusterClient`].
 //!
 //! Checks are delegated to `dnc_read`. Everything else is here: writes, queries, barriers and node status (`client`), catalog changes
-//! ([`decide`]), the identity recorded with a change ([`actor`]), shared values ([`cells`]), report counters ([`counting`]), and
-//! the tenants' shares of a router's limits ([`shares`]).
+//! ([`decide`]), the identity recorded with a change ([`actor`]), shared values ([`cells`]), leases ([`lease`]),
+//! report counters ([`counting`]), and the tenants' shares of a router's limits ([`shares`]).
 
 pub mod actor;
 pub mod cells;
@@ -10,6 +10,7 @@ mod client;
 mod cluster;
 pub mod counting;
 pub mod decide;
+pub mod lease;
 pub mod predecessor;
 pub mod shares;
 pub mod telemetry;

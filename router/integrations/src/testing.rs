@@ -2,14 +2,11 @@
 
 use std::time::Duration;
 
-use dnc_audit::{Audit, AuditOptions};
-use dnc_cluster::counting::CheckCounters;
 use dnc_cluster::testing::{Fake, clear, listed, number};
 use dnc_core::access::{KeyId, Principal, Role};
 use dnc_core::command::ShardCommand;
 use dnc_core::tenant::DEFAULT_TENANT_ID;
-use dnc_events::{Taps, Violations};
-use dnc_pipeline::{AuthSettings, Limits, Mode, Outputs};
+use dnc_pipeline::{AuthSettings, Limits, Mode};
 use dnc_proto::v1;
 
 use super::*;
@@ -52,12 +49,7 @@ impl Rig {
         };
         adjust(&mut settings, &mut limits);
         let (stop, ready) = (CancellationToken::new(), watch::Sender::new(true));
-        let outputs = Outputs {
-            audit: Audit::new(fake.shared(), &AuditOptions::default(), stop.clone()),
-            taps: Taps::default(),
-            violations: Violations::new(fake.shared()),
-            counters: CheckCounters::default(),
-        };
+        let outputs = dnc_pipeline::testing::outputs();
         let services = Services {
             pipeline: Pipeline::new(fake.shared(), limits, AuthSettings { mode, ..Default::default() }, outputs),
             suppressions: Suppressions::new(fake.shared(), LONG),
@@ -71,13 +63,13 @@ impl Rig {
     /// Creates a key of the default tenant.
     pub async fn key(&self, role: Role) -> (String, KeyId) {
         let request = v1::CreateKeyRequest { name: "dialer".into(), role: role.to_string(), ..Default::default() };
-        let keys = dnc_admin::keys::ApiKeys::new(self.fake.shared());
+        let keys = dnc_tenants::keys::ApiKeys::new(self.fake.shared());
         let made = keys.create(&Principal::admin("test"), DEFAULT_TENANT_ID, request).await.unwrap();
         (made.key.expose().to_owned(), made.record.id)
     }
 
     pub async fn revoke(&self, key: KeyId) {
-        let keys = dnc_admin::keys::ApiKeys::new(self.fake.shared());
+        let keys = dnc_tenants::keys::ApiKeys::new(self.fake.shared());
         keys.revoke(&Principal::admin("test"), &key.to_string()).await.unwrap();
     }
 

@@ -1,8 +1,8 @@
 // Types that the console's sources share. Those of the router's answers are in api.d.ts.
 
-type Page = import('../../../router/console/page.js').Page;
-type Changes = ReturnType<typeof import('../../../router/console/changes.js').changes>;
-type Icon = keyof typeof import('../../../router/console/icons.js').PATHS;
+type Page = import('../../../router/console/assets/page.js').Page;
+type Changes = ReturnType<typeof import('../../../router/console/assets/changes.js').changes>;
+type Icon = keyof typeof import('../../../router/console/assets/icons.js').PATHS;
 type Tone = '' | 'info' | 'good' | 'warn' | 'bad';
 type Fields = Record<string, string>;
 type Send = (fields: Fields, form: HTMLFormElement) => void;
@@ -95,7 +95,7 @@ interface Upload {
 
 interface Shown<T> {
   value: T | undefined;
-  error: import('../../../router/console/api.js').Failure | undefined;
+  error: import('../../../router/console/assets/api.js').Failure | undefined;
   busy: boolean;
 }
 

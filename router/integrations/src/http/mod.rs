@@ -20,6 +20,7 @@ use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use dnc_pipeline::{Api, Peer};
+use futures::future::BoxFuture;
 
 use self::exchange::Exchange;
 use crate::Integrations;
@@ -74,28 +75,35 @@ impl Integrations {
     }
 
     /// Serves a request.
-    pub async fn respond(&self, Route(handler): Route, peer: &Arc<Peer>, request: Request) -> Response {
-        let api = match handler {
-            Handler::Switch => Api::Switch,
-            Handler::Authz => Api::Authz,
-            Handler::Scrub | Handler::Pdnc => Api::DncScrub,
-            Handler::Dispo => Api::Vicidial,
-            Handler::Status | Handler::Test | Handler::Live | Handler::Ready => Api::Rest,
-        };
-        let (head, body) = request.into_parts();
-        let mut exchange = Exchange::new(self, api, peer, head);
-        let response = match handler {
-            Handler::Switch => switch::respond(&mut exchange).await,
-            Handler::Authz => authz::respond(&mut exchange).await,
-            Handler::Scrub => Box::pin(scrub::respond(&mut exchange, body)).await,
-            Handler::Pdnc => Box::pin(pdnc::respond(&mut exchange, body)).await,
-            Handler::Dispo => Box::pin(dispo::respond(&mut exchange, body)).await,
-            Handler::Status => console::respond(console::status(&mut exchange).await),
-            Handler::Test => console::respond(console::test(&mut exchange).await),
-            Handler::Live => "ok\n".into_response(),
-            Handler::Ready if self.is_ready() => "ready\n".into_response(),
-            Handler::Ready => (StatusCode::SERVICE_UNAVAILABLE, "not ready\n").into_response(),
-        };
-        exchange.finish(response)
+    pub fn respond<'a>(
+        &'a self,
+        Route(handler): Route,
+        peer: &'a Arc<Peer>,
+        request: Request,
+    ) -> BoxFuture<'a, Response> {
+        Box::pin(async move {
+            let api = match handler {
+                Handler::Switch => Api::Switch,
+                Handler::Authz => Api::Authz,
+                Handler::Scrub | Handler::Pdnc => Api::DncScrub,
+                Handler::Dispo => Api::Vicidial,
+                Handler::Status | Handler::Test | Handler::Live | Handler::Ready => Api::Rest,
+            };
+            let (head, body) = request.into_parts();
+            let mut exchange = Exchange::new(self, api, peer, head);
+            let response = match handler {
+                Handler::Switch => switch::respond(&mut exchange).await,
+                Handler::Authz => authz::respond(&mut exchange).await,
+                Handler::Scrub => Box::pin(scrub::respond(&mut exchange, body)).await,
+                Handler::Pdnc => Box::pin(pdnc::respond(&mut exchange, body)).await,
+                Handler::Dispo => Box::pin(dispo::respond(&mut exchange, body)).await,
+                Handler::Status => console::respond(console::status(&mut exchange).await),
+                Handler::Test => console::respond(console::test(&mut exchange).await),
+                Handler::Live => "ok\n".into_response(),
+                Handler::Ready if self.is_ready() => "ready\n".into_response(),
+                Handler::Ready => (StatusCode::SERVICE_UNAVAILABLE, "not ready\n").into_response(),
+            };
+            exchange.finish(response)
+        })
     }
 }

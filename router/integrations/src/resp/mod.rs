@@ -13,6 +13,7 @@ use std::io;
 use std::net::TcpListener;
 
 use dnc_tls::{Port, Tls};
+use futures::future::BoxFuture;
 
 use self::connection::Connection;
 use crate::Integrations;
@@ -22,15 +23,17 @@ pub struct RespServer;
 
 impl RespServer {
     /// Serves until the router shuts down, and then finishes the commands in progress.
-    pub async fn run(integrations: Integrations, listener: TcpListener, tls: Tls) -> io::Result<()> {
-        let serve = |socket, _, peer| {
-            let (integrations, tls) = (integrations.clone(), tls.clone());
-            async move {
-                // Redis clients send no ALPN, so the HTTP port's configuration suits them.
-                let Some(socket) = tls.accept(socket, Port::Http).await else { return Ok(()) };
-                Connection::new(integrations, peer, socket).serve().await
-            }
-        };
-        integrations.accept(listener, |_| true, serve).await
+    pub fn run(integrations: Integrations, listener: TcpListener, tls: Tls) -> BoxFuture<'static, io::Result<()>> {
+        Box::pin(async move {
+            let serve = |socket, _, peer| {
+                let (integrations, tls) = (integrations.clone(), tls.clone());
+                async move {
+                    // Redis clients send no ALPN, so the HTTP port's configuration suits them.
+                    let Some(socket) = tls.accept(socket, Port::Http).await else { return Ok(()) };
+                    Connection::new(integrations, peer, socket).serve().await
+                }
+            };
+            integrations.accept(listener, |_| true, serve).await
+        })
     }
 }

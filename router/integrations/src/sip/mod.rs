@@ -18,10 +18,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_core::policy::Mode;
-use dnc_pipeline::{Api, BadAdminKey, CallDetails, Peer, Ticket};
+use dnc_keyring::api_key::BadAdminKey;
+use dnc_pipeline::{Api, CallDetails, Peer, Ticket};
 use dnc_proto::v1::CallOptions;
 use dnc_wire::sip::{Method, Request, Response};
 use dnc_wire::{Outcome, dialed};
+use futures::future::BoxFuture;
 use xxhash_rust::xxh3::xxh3_128_with_seed;
 
 use self::peers::{Peers, SipPeer};
@@ -103,15 +105,17 @@ impl SipServer {
     }
 
     /// Serves until the router shuts down, and then answers the requests in progress.
-    pub async fn run(self, integrations: Integrations) -> io::Result<()> {
-        let server = Arc::new(Server { integrations, peers: self.peers, seed: rand::random() });
-        let (udp, tcp) = self.sockets.map(|sockets| (sockets.udp, sockets.tcp)).unzip();
-        tokio::try_join!(
-            if_on(udp.map(|socket| udp::serve(&server, socket))),
-            if_on(tcp.map(|listener| stream::serve_tcp(&server, listener))),
-            if_on(self.tls.map(|(listener, files)| stream::serve_tls(&server, listener, files))),
-        )
-        .map(drop)
+    pub fn run(self, integrations: Integrations) -> BoxFuture<'static, io::Result<()>> {
+        Box::pin(async move {
+            let server = Arc::new(Server { integrations, peers: self.peers, seed: rand::random() });
+            let (udp, tcp) = self.sockets.map(|sockets| (sockets.udp, sockets.tcp)).unzip();
+            tokio::try_join!(
+                if_on(udp.map(|socket| udp::serve(&server, socket))),
+                if_on(tcp.map(|listener| stream::serve_tcp(&server, listener))),
+                if_on(self.tls.map(|(listener, files)| stream::serve_tls(&server, listener, files))),
+            )
+            .map(drop)
+        })
     }
 }
 

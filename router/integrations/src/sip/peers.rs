@@ -6,7 +6,8 @@ use std::sync::Arc;
 use axum::http::uri::Authority;
 use dnc_core::access::ApiKey;
 use dnc_core::failure::MAX_ID_BYTES;
-use dnc_pipeline::{Peer, read_key};
+use dnc_keyring::api_key::read_key;
+use dnc_pipeline::Peer;
 use ipnet::IpNet;
 use parking_lot::Mutex;
 

@@ -1,0 +1,57 @@
+//! The flags that all client commands share.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::ValueEnum;
+
+/// The help heading of the connection flags, which follows a command's own flags.
+pub const CONNECTION: &str = "Connection";
+
+/// The connection and output flags of every client command.
+#[derive(clap::Args, Clone)]
+pub struct Caller {
+    /// gRPC URLs of the routers, tried in order. Default: those of the current context, or http://127.0.0.1:7400.
+    #[arg(long, value_name = "URL", env = "DNC_ROUTER", value_delimiter = ',', help_heading = CONNECTION)]
+    pub router: Vec<String>,
+    /// A saved connection (see `dnc context`) to use instead of --router.
+    #[arg(long, value_name = "NAME", env = "DNC_CONTEXT", help_heading = CONNECTION)]
+    pub context: Option<String>,
+    /// CA certificate file for https:// routers.
+    #[arg(long, value_name = "FILE", env = "DNC_CA", help_heading = CONNECTION)]
+    pub ca: Option<PathBuf>,
+    /// The tenant to act for. Default: the API key's tenant, or `default`.
+    #[arg(long, value_name = "NAME", env = "DNC_TENANT", help_heading = CONNECTION)]
+    pub tenant: Option<String>,
+    /// File that contains the API key. Default: the key in the DNC_API_KEY environment variable.
+    #[arg(long, value_name = "FILE", env = "DNC_KEY_FILE", help_heading = CONNECTION)]
+    pub key_file: Option<PathBuf>,
+    /// Connection timeout in seconds. Raise it to wait out a router restart.
+    #[arg(long, visible_alias = "connect-timeout", value_name = "SECONDS", env = "DNC_CONNECT_LIMIT")]
+    #[arg(default_value = "1.5", value_parser = seconds, help_heading = CONNECTION)]
+    pub connect_limit: Duration,
+    /// Output format.
+    #[arg(short, long, value_enum, default_value_t = Output::Text, display_order = 900)]
+    pub output: Output,
+}
+
+/// Parses a date flag.
+pub fn date(text: &str) -> Result<jiff::civil::Date, &'static str> {
+    text.parse().map_err(|_| "expected a date as YYYY-MM-DD")
+}
+
+fn seconds(text: &str) -> Result<Duration, &'static str> {
+    let seconds = text.parse().ok().filter(|seconds| (0.1..=3_600.0).contains(seconds));
+    seconds.map(Duration::from_secs_f64).ok_or("expected seconds, from 0.1 to 3600")
+}
+
+/// How to print.
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Output {
+    /// Human-readable text.
+    Text,
+    /// One line of JSON for each response.
+    Json,
+    /// JSON Lines: like json, but one line for each item of a list.
+    Jsonl,
+}

@@ -1,0 +1,81 @@
+//! `dnc audit evidence`: a printable page and a proof file for one number.
+
+use std::path::PathBuf;
+
+use anyhow::{Context, Result};
+use dnc_core::number::PhoneNumber;
+use dnc_proto::v1::EvidenceRequest;
+use serde_json::json;
+
+use super::omissions::Omissions;
+use crate::args::{Caller, Output};
+use crate::whole::Whole;
+use crate::{client, explain, output};
+
+#[derive(clap::Args)]
+pub struct Evidence {
+    /// Phone number.
+    number: String,
+    /// Start date in the time zone, or a time such as 2026-12-21T14:30:00-05:00 (default: the first record).
+    #[arg(long, value_name = "TIME")]
+    from: Option<String>,
+    /// End date (inclusive) or time (default: now).
+    #[arg(long, value_name = "TIME")]
+    until: Option<String>,
+    /// The consumer's time zone, such as America/Chicago.
+    #[arg(long, value_name = "ZONE", default_value = "UTC")]
+    time_zone: String,
+    /// Directory for the two files: evidence-NUMBER.html and evidence-NUMBER.proof.json. They replace earlier ones.
+    #[arg(long, value_name = "DIR", default_value = ".")]
+    out: PathBuf,
+    /// Fail if records of the range have expired, were erased, fall into a gap or are not archived yet.
+    #[arg(long)]
+    strict: bool,
+    #[command(flatten)]
+    caller: Caller,
+}
+
+impl Evidence {
+    pub async fn run(self) -> Result<()> {
+        let digits = PhoneNumber::parse(&self.number).map(PhoneNumber::to_u64).unwrap_or_default();
+        let (from, until) = (self.from.unwrap_or_default(), self.until.unwrap_or_default());
+        let request = EvidenceRequest { phone_number: self.number, from, until, time_zone: self.time_zone };
+        let evidence =
+            client(&self.caller)?.evidence(request).await.map_err(explain).context("failed to collect the evidence")?;
+        let omissions = Omissions::default();
+        evidence.omissions.iter().for_each(|omission| omissions.add(omission.clone()));
+        omissions.finish(self.strict)?;
+        for witness in &evidence.missing_witnesses {
+            output::note(format_args!("witness {witness} has not signed the proofs"));
+        }
+        if evidence.proof_has_other_numbers {
+            output::warning(
+                "the proof file has digits that the page withholds, and they may be another person's number; read it with \
+                 `dnc audit verify` before you share it",
+            );
+        }
+        std::fs::create_dir_all(&self.out).with_context(|| format!("cannot create {}", self.out.display()))?;
+        let [html, proof] =
+            ["html", "proof.json"].map(|extension| self.out.join(format!("evidence-{digits}.{extension}")));
+        for (path, text) in [(&proof, &evidence.proof), (&html, &evidence.html)] {
+            let mut file = Whole::create(Some(path.clone()))?;
+            file.write(text.as_bytes())?;
+            file.finish()?;
+        }
+        let (calls, violations, undetermined) = (evidence.calls, evidence.violations, evidence.undetermined);
+        if self.caller.output != Output::Text {
+            return output::json(&json!({
+                "html": html.display().to_string(), "proof": proof.display().to_string(), "calls": calls,
+                "violations": violations, "undetermined": undetermined, "omissions": evidence.omissions,
+                "proof_has_other_numbers": evidence.proof_has_other_numbers,
+            }));
+        }
+        output::fields([
+            ("calls", calls.to_string()),
+            ("violations", violations.to_string()),
+            ("cannot be determined", undetermined.to_string()),
+            ("page", html.display().to_string()),
+            ("proof", proof.display().to_string()),
+        ])
+    }
+}

@@ -1,0 +1,253 @@
+//! `dnc import`: list files into a registry, as a new version.
+
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use anyhow::{Context, Result, ensure};
+use dnc_client::{Client, Error};
+use dnc_proto::v1::{ImportHeader, ImportResult};
+
+use super::progress::Progress;
+use super::{explain, rejects, versions};
+use crate::args::{Caller, Output};
+use crate::output;
+
+/// Bad lines that are printed before the rest is only counted.
+const BAD_LINES_SHOWN: usize = 20;
+
+/// Arguments of `dnc import`.
+#[derive(clap::Args)]
+pub struct Import {
+    /// List files, plain or zipped: National DNC Registry downloads (flat text, XML or change lists), one number per
+    /// line, CSV, Excel (.xlsx) or vCard.
+    #[arg(value_name = "FILE", required = true)]
+    files: Vec<PathBuf>,
+    /// Registry to import into.
+    #[arg(long, value_name = "NAME", default_value = "federal")]
+    registry: String,
+    /// Date of the list. If a file's name also has a date, the older date is used.
+    #[arg(long, value_name = "YYYY-MM-DD", default_value = "")]
+    list_date: String,
+    /// Area codes, countries or states that the files cover (201, +44, CA, TX), for files that do not declare their
+    /// coverage.
+    #[arg(long, value_name = "AREAS", value_delimiter = ',', conflicts_with = "everywhere")]
+    covers: Vec<String>,
+    /// The files cover the registry's whole country or state. Not allowed with files that declare their area codes.
+    #[arg(long)]
+    everywhere: bool,
+    /// Number of invalid lines to allow. They are skipped and reported.
+    #[arg(long, value_name = "N", default_value_t = 0)]
+    max_bad_lines: u32,
+    /// Write the invalid lines to this file, with the reason in the last column, so that you can fix and import them.
+    #[arg(long, value_name = "FILE")]
+    rejects: Option<PathBuf>,
+    /// Read the files and show what would change, without changing anything.
+    #[arg(long)]
+    dry_run: bool,
+    /// Activate the list even if it fails a safety check: older than the active list, missing change files, too many
+    /// additions or removals, or an empty area code.
+    #[arg(long, conflicts_with = "dry_run")]
+    force: bool,
+    /// Add the numbers to the current list instead of replacing it. Only for partner, litigation and wireless lists. A
+    /// litigation registry keeps these additions when its list is replaced.
+    #[arg(long)]
+    add: bool,
+    /// Remove numbers that were added to a litigation list with --add.
+    #[arg(long, conflicts_with_all = ["add", "list_date"])]
+    remove: bool,
+    /// Confirm that the publisher's list is unchanged. Without this, a federal or state file with the same bytes as an earlier one
+    /// keeps the earlier date.
+    #[arg(long)]
+    confirm_unchanged: bool,
+    /// File format: ftc_flat, digits, xml, csv, vcard, change or mapped. Overrides the registry's setting.
+    #[arg(long, value_name = "FORMAT", default_value = "")]
+    format: String,
+    /// JSON file that describes the layout of the list files.
+    #[arg(long, value_name = "FILE")]
+    mapping: Option<PathBuf>,
+    /// Phone number column: its name, or its position if there is no header. Separate several with commas. Every row is
+    /// then imported, regardless of flag columns.
+    #[arg(long, value_name = "NAME", default_value = "")]
+    csv_column: String,
+    /// Calling code for numbers that have none, such as 65.
+    #[arg(long, value_name = "CODE", default_value_t = 0, hide_default_value = true)]
+    default_country: u32,
+    /// Number of digits in a national number of that country. Needed only if dnc does not know it.
+    #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
+    national_digits: u32,
+    #[command(flatten)]
+    caller: Caller,
+}
+
+/// Sends the files and shows what becomes of them.
+pub fn run(asked: Import) -> crate::Run {
+    Box::pin(async move {
+        let total_bytes = total_bytes(&asked.files)?;
+        if let Some(path) = &asked.rejects {
+            rejects::prepare(path, &asked.files)?;
+        }
+        let header = ImportHeader {
+            registry: asked.registry.clone(),
+            list_date: asked.list_date.clone(),
+            covers: asked.covers.clone(),
+            covers_everywhere: asked.everywhere,
+            max_bad_lines: asked.max_bad_lines,
+            total_bytes,
+            format: asked.format.clone(),
+            mapping: asked.mapping.as_deref().map(read_mapping).transpose()?.unwrap_or_default(),
+            csv_column: asked.csv_column.clone(),
+            default_country: asked.default_country,
+            national_digits: asked.national_digits,
+            force: asked.force,
+            add: asked.add,
+            remove: asked.remove,
+            confirm_unchanged: asked.confirm_unchanged,
+            dry_run: asked.dry_run,
+            rejects: asked.rejects.is_some(),
+        };
+        let client = super::client(&asked.caller)?;
+        let progress = Progress::new(total_bytes);
+        let result = client.import(header.clone(), &asked.files, |now| progress.show(&now)).await;
+        progress.finish();
+        if let Some(path) = &asked.rejects {
+            match &result {
+                Ok(done) => write_rejects(path, done)?,
+                Err(why) => rejects_of_refused(&client, why, header, &asked.files, path).await,
+            }
+        }
+        let result = result.inspect_err(versions::note_failure).map_err(explain).context("import failed")?;
+        match asked.caller.output {
+            Output::Json | Output::Jsonl => output::json(&result)?,
+            Output::Text => text(&result)?,
+        }
+        Ok(ExitCode::SUCCESS)
+    })
+}
+
+/// The lines for which a load was refused: they are read once more, and nothing is loaded.
+async fn rejects_of_refused(client: &Client, why: &Error, header: ImportHeader, files: &[PathBuf], path: &Path) {
+    if why.import_failure().is_none_or(|failure| failure.bad_lines.is_empty()) {
+        return;
+    }
+    let again = ImportHeader { dry_run: true, force: false, max_bad_lines: u32::MAX, ..header };
+    let written = match client.import(again, files, |_| {}).await {
+        Ok(read) => write_rejects(path, &read),
+        Err(why) => Err(explain(why)),
+    };
+    if let Err(why) = written {
+        output::note(format_args!("failed to write the rejects file: {why:#}"));
+    }
+}
+
+fn write_rejects(path: &Path, result: &ImportResult) -> Result<()> {
+    if !result.rejects.is_empty() {
+        rejects::create(path)?
+            .write_all(result.rejects.as_bytes())
+            .with_context(|| format!("cannot write {}", path.display()))?;
+        let cut = match result.rejects_left_out {
+            0 => String::new(),
+            more => format!("; {} more were omitted (size limit or different columns)", output::thousands(more)),
+        };
+        output::note(format_args!("wrote the rejected lines to {}{cut}", path.display()));
+    } else if result.rejects_left_out > 0 {
+        output::note("the rejected lines are too long for the rejects file; find them by their line numbers");
+    }
+    Ok(())
+}
+
+fn read_mapping(path: &Path) -> Result<String> {
+    std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))
+}
+
+/// Sum of the files' sizes; an error for what is no file, before anything is sent.
+fn total_bytes(files: &[PathBuf]) -> Result<u64> {
+    let mut total = 0;
+    for path in files {
+        let metadata = std::fs::metadata(path).with_context(|| format!("cannot read {}", path.display()))?;
+        ensure!(metadata.is_file(), "{} is not a file", path.display());
+        total += metadata.len();
+    }
+    Ok(total)
+}
+
+fn text(result: &ImportResult) -> Result<()> {
+    let shown = output::thousands;
+    for bad in result.bad_lines.iter().take(BAD_LINES_SHOWN) {
+        output::line(format_args!("bad line: {}:{}: {}", bad.file, bad.line, bad.error))?;
+    }
+    if result.failed > BAD_LINES_SHOWN as u64 {
+        output::line(format_args!("bad lines: {} total", shown(result.failed)))?;
+    }
+    if result.kept_additions > 0 {
+        output::line(format_args!("kept {} numbers that were added with --add", shown(result.kept_additions)))?;
+    }
+    for file in &result.files {
+        let covers = if file.covers.is_empty() { "everything".to_owned() } else { file.covers.join(", ") };
+        output::line(format_args!(
+            "{}: {}, dated {}, covers {covers}, {} numbers",
+            file.name,
+            file.format,
+            file.list_date,
+            shown(file.numbers)
+        ))?;
+        if !file.read_as.is_empty() {
+            output::line(format_args!("  read as: {}", file.read_as))?;
+        }
+    }
+    for note in &result.notes {
+        output::line(format_args!("note: {note}"))?;
+    }
+    if result.dry_run {
+        return foreseen(result);
+    }
+    output::line(format_args!(
+        "{} version {} is active as of revision {}: {} numbers, {} added, {} removed, {} unchanged, in {:.1} s{}",
+        result.registry,
+        result.version,
+        result.revision,
+        shown(result.numbers),
+        shown(result.added),
+        shown(result.dropped),
+        shown(result.unchanged),
+        result.duration_ms as f64 / 1_000.0,
+        if result.forced { ", forced" } else { "" }
+    ))?;
+    result.objections.iter().try_for_each(|objection| output::line(format_args!("forced: {}", objection.message)))
+}
+
+/// What a load would do.
+fn foreseen(result: &ImportResult) -> Result<()> {
+    for preview in &result.previews {
+        output::line(format_args!("preview of {}:", preview.name))?;
+        if !preview.header.is_empty() {
+            output::line(format_args!("  {}", preview.header))?;
+        }
+        for row in &preview.rows {
+            output::line(format_args!("  {} {} {}", row.phone_number, row.action, row.at).to_string().trim_end())?;
+        }
+    }
+    versions::table_of_areas(&result.areas)?;
+    let what = if result.kind == "changes" { "changes" } else { "numbers" };
+    for objection in &result.objections {
+        output::line(format_args!("failed safety check: {}: {}", objection.message, objection.remedy))?;
+    }
+    let held = if result.objections.is_empty() { "" } else { "; this version would be held unless you pass --force" };
+    output::line(format_args!(
+        "dry run: {} {what} read for {}, nothing was changed{held}",
+        output::thousands(result.processed),
+        result.registry
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_that_is_not_there_is_named() {
+        let missing = PathBuf::from("no/such/file.txt");
+        let error = format!("{:#}", total_bytes(&[missing]).unwrap_err());
+        assert!(error.contains("no/such/file.txt"), "{error}");
+    }
+}

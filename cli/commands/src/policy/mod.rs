@@ -1,0 +1,282 @@
+//! `dnc policy`: the settings, rules and closures of calling hours and consent.
+
+mod show;
+
+use std::process::ExitCode;
+
+use anyhow::{Context, Result, bail, ensure};
+use dnc_client::Client;
+use dnc_core::scope_name;
+use dnc_proto::v1::{self, PoliciesPatch};
+
+pub use self::show::warnings;
+use super::{client, explain};
+use crate::args::{Caller, Output};
+use crate::output;
+
+/// Arguments of `dnc policy`.
+#[derive(clap::Args)]
+pub struct PolicyArgs {
+    #[command(subcommand)]
+    command: Command,
+}
+
+/// The flags that say how calls are made.
+#[derive(clap::Args, Clone)]
+pub struct CallKind {
+    /// voice or text.
+    #[arg(long, value_name = "NAME", default_value = "")]
+    channel: String,
+    /// marketing or informational.
+    #[arg(long, value_name = "NAME", default_value = "")]
+    purpose: String,
+    /// manual, autodialer, prerecorded or ai_voice.
+    #[arg(long, value_name = "NAME", default_value = "")]
+    technology: String,
+}
+
+/// The flags that say where the called party is.
+#[derive(clap::Args, Clone)]
+pub struct PartyAddress {
+    /// The called party's state or province, for calling hours. By default, the number's first six digits decide.
+    #[arg(long, value_name = "STATE", default_value = "")]
+    pub state: String,
+    /// The called party's US ZIP code.
+    #[arg(long, value_name = "ZIP", default_value = "")]
+    pub zip: String,
+    /// The called party's IANA time zone, such as America/Chicago.
+    #[arg(long, value_name = "ZONE", default_value = "")]
+    pub time_zone: String,
+}
+
+/// The flags of a new rule.
+#[derive(clap::Args)]
+struct NewRule {
+    /// The law or company policy behind the rule.
+    #[arg(long, value_name = "TEXT")]
+    citation: String,
+    /// First day on which the rule applies (default: immediately).
+    #[arg(long, value_name = "YYYY-MM-DD", default_value = "")]
+    effective: String,
+    /// Replace the built-in rule for all tenants. Without this, the rule can only add restrictions, for one tenant.
+    #[arg(long)]
+    global: bool,
+    #[command(flatten)]
+    caller: Caller,
+}
+
+#[derive(clap::Subcommand)]
+enum Command {
+    /// Show the modes, the defaults, and the rules and closures that were added.
+    Show(Caller),
+    /// Show all rules with their citations, including the built-in ones.
+    Rules(Caller),
+    /// Show the legal holidays of the next 12 months, in the states that restrict calls on them.
+    Holidays(Caller),
+    /// Set the mode of a policy: off, report (warn) or enforce (return UNKNOWN instead of CLEAR).
+    #[command(group = clap::ArgGroup::new("modes").required(true).multiple(true))]
+    Set {
+        /// Mode for calling hours.
+        #[arg(long, value_name = "MODE", group = "modes", value_parser = ["off", "report", "enforce"])]
+        hours: Option<String>,
+        /// Mode for consent.
+        #[arg(long, value_name = "MODE", group = "modes", value_parser = ["off", "report", "enforce"])]
+        consent: Option<String>,
+        #[command(flatten)]
+        caller: Caller,
+    },
+    /// Set the channel, purpose or technology of calls that name none. A campaign's missing default is the tenant's, and what
+    /// has no default takes the strictest reading.
+    Defaults {
+        #[command(flatten)]
+        kind: CallKind,
+        /// Set the defaults of this campaign instead of the tenant's.
+        #[arg(long, value_name = "NAME", default_value = "")]
+        campaign: String,
+        /// Remove the defaults.
+        #[arg(long, conflicts_with_all = ["channel", "purpose", "technology"])]
+        clear: bool,
+        #[command(flatten)]
+        caller: Caller,
+    },
+    /// Add calling hours for a country or state. A window is a local time range such as 09:00-20:00, or `closed`.
+    AddHours {
+        /// Country (US) or state (US-TX).
+        place: String,
+        /// Window from Monday to Friday.
+        #[arg(long, value_name = "WINDOW")]
+        weekdays: String,
+        /// Window on Saturday (default: as on weekdays).
+        #[arg(long, value_name = "WINDOW", default_value = "")]
+        saturday: String,
+        /// Window on Sunday (default: as on weekdays).
+        #[arg(long, value_name = "WINDOW", default_value = "")]
+        sunday: String,
+        /// Further limit on legal holidays (default: none).
+        #[arg(long, value_name = "WINDOW", default_value = "")]
+        holidays: String,
+        /// Exempt manual calls from the rule.
+        #[arg(long)]
+        automated_only: bool,
+        #[command(flatten)]
+        rule: NewRule,
+    },
+    /// Add a rule for the consent that a kind of call needs.
+    AddConsent {
+        /// none, express or written.
+        required: String,
+        /// marketing or informational.
+        #[arg(long, value_name = "NAME")]
+        purpose: String,
+        /// manual, autodialer or prerecorded.
+        #[arg(long, value_name = "NAME")]
+        technology: String,
+        /// wireless or landline.
+        #[arg(long, value_name = "NAME")]
+        line_type: String,
+        #[command(flatten)]
+        rule: NewRule,
+    },
+    /// Close a state or country to calls, as in a declared emergency.
+    Close {
+        /// State (US-LA) or country (US).
+        place: String,
+        /// Why, for the people whose calls it stops.
+        #[arg(long, value_name = "TEXT")]
+        reason: String,
+        /// Start, with its UTC offset, such as 2026-09-01T18:00:00-05:00 (default: now).
+        #[arg(long, value_name = "TIME", default_value = "")]
+        start: String,
+        /// End (default: when the closure is removed).
+        #[arg(long, value_name = "TIME", default_value = "")]
+        end: String,
+        /// Close it for all tenants.
+        #[arg(long)]
+        global: bool,
+        #[command(flatten)]
+        caller: Caller,
+    },
+    /// Remove a rule or closure that was added.
+    Remove {
+        /// Its ID, from `dnc policy show`.
+        id: String,
+        /// Remove one that applies to all tenants.
+        #[arg(long)]
+        global: bool,
+        #[command(flatten)]
+        caller: Caller,
+    },
+}
+
+impl CallKind {
+    /// As the options of a request.
+    pub fn options(&self) -> v1::CallOptions {
+        let Self { channel, purpose, technology } = self.clone();
+        v1::CallOptions { channel, purpose, technology, ..v1::CallOptions::default() }
+    }
+
+    /// The same with an address.
+    pub fn options_with(&self, address: &PartyAddress) -> v1::CallOptions {
+        let PartyAddress { state, zip, time_zone } = address.clone();
+        v1::CallOptions { state, zip, time_zone, ..self.options() }
+    }
+}
+
+/// Runs the command.
+pub fn run(args: PolicyArgs) -> crate::Run {
+    Box::pin(async move {
+        let none = PoliciesPatch::default();
+        let (patch, caller) = match args.command {
+            Command::Show(caller) => return print(&caller, &read(&client(&caller)?).await?, show::settings),
+            Command::Rules(caller) => return print(&caller, &read(&client(&caller)?).await?, show::rules),
+            Command::Holidays(caller) => return print(&caller, &read(&client(&caller)?).await?, show::holidays),
+            Command::Set { hours, consent, caller } => (
+                PoliciesPatch { hours: hours.unwrap_or_default(), consent: consent.unwrap_or_default(), ..none },
+                caller,
+            ),
+            Command::Defaults { kind, campaign, clear, caller } => {
+                ensure!(
+                    clear || kind.options() != v1::CallOptions::default(),
+                    "specify --channel, --purpose or --technology, or --clear"
+                );
+                // The API replaces all three.
+                let known = read(&client(&caller)?).await?.defaults.into_iter();
+                let old = known
+                    .rev()
+                    .find(|it| !clear && scope_name::key(&it.campaign) == scope_name::key(&campaign))
+                    .unwrap_or_default();
+                let [channel, purpose, technology] =
+                    [(kind.channel, old.channel), (kind.purpose, old.purpose), (kind.technology, old.technology)]
+                        .map(|(new, old)| if new.is_empty() { old } else { new });
+                (
+                    PoliciesPatch {
+                        defaults: vec![v1::CallDefaults { campaign, channel, purpose, technology }],
+                        ..none
+                    },
+                    caller,
+                )
+            }
+            Command::AddHours { place, weekdays, saturday, sunday, holidays, automated_only, rule } => {
+                let NewRule { citation, effective, global, caller } = rule;
+                let rule = v1::HoursRule {
+                    place,
+                    effective,
+                    automated_only,
+                    weekdays,
+                    saturday,
+                    sunday,
+                    holidays,
+                    citation,
+                    ..Default::default()
+                };
+                (PoliciesPatch { add_hours_rules: vec![rule], global, ..none }, caller)
+            }
+            Command::AddConsent {
+                required,
+                purpose,
+                technology,
+                line_type,
+                rule: NewRule { citation, effective, global, caller },
+            } => {
+                let rule = v1::ConsentRule {
+                    effective,
+                    purpose,
+                    technology,
+                    line_type,
+                    required,
+                    citation,
+                    ..Default::default()
+                };
+                (PoliciesPatch { add_consent_rules: vec![rule], global, ..none }, caller)
+            }
+            Command::Close { place, reason, start, end, global, caller } => {
+                let closure = v1::Closure { place, start, end, reason, ..Default::default() };
+                (PoliciesPatch { add_closures: vec![closure], global, ..none }, caller)
+            }
+            Command::Remove { id, global, caller } => {
+                // The router ignores an unknown ID, so that it can be retried.
+                match (show::source_of(&read(&client(&caller)?).await?, &id), global) {
+                    (None, _) => bail!("there is no such rule or closure; `dnc policy show` lists them"),
+                    (Some("global"), false) => bail!("this one applies to all tenants; pass --global to remove it"),
+                    (Some("tenant"), true) => bail!("this one is the tenant's own; remove it without --global"),
+                    _ => (PoliciesPatch { remove: vec![id], global, ..none }, caller),
+                }
+            }
+        };
+        let policies =
+            client(&caller)?.patch_policies(patch).await.map_err(explain).context("failed to change the policies")?;
+        print(&caller, &policies, show::settings)
+    })
+}
+
+async fn read(client: &Client) -> Result<v1::Policies> {
+    client.get_policies().await.map_err(explain).context("failed to read the policies")
+}
+
+fn print(caller: &Caller, policies: &v1::Policies, text: fn(&v1::Policies) -> Result<()>) -> Result<ExitCode> {
+    match caller.output {
+        Output::Json | Output::Jsonl => output::json(policies),
+        Output::Text => text(policies),
+    }?;
+    Ok(ExitCode::SUCCESS)
+}

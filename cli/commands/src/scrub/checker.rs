@@ -1,0 +1,52 @@
+//! Checks a scrub's numbers through the routers.
+
+use dnc_client::Client;
+use dnc_core::failure::Kind;
+use dnc_proto::v1;
+use dnc_scrub::{CheckError, Checker, Scrub};
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use tonic::Code;
+
+/// A client, and what all requests of one scrub have in common.
+pub struct RouterChecker {
+    client: Client,
+    request: v1::PackedCheckRequest,
+}
+
+impl RouterChecker {
+    pub fn new(client: &Client, scrub: &Scrub) -> Self {
+        let Scrub { id: call_id, checked_by, brand, campaign, call, with_hours, .. } = scrub.clone();
+        let (numbers, options) = (Vec::new(), Some(call));
+        let request = v1::PackedCheckRequest {
+            numbers,
+            call_id,
+            checked_by,
+            brand,
+            campaign,
+            options,
+            call_later: true,
+            with_hours,
+        };
+        Self { client: client.clone(), request }
+    }
+}
+
+impl Checker for RouterChecker {
+    fn check(&self, numbers: Vec<u64>) -> BoxFuture<'_, Result<v1::PackedCheckResponse, CheckError>> {
+        let request = v1::PackedCheckRequest { numbers, ..self.request.clone() };
+        self.client.packed_check(request).map(|response| response.map_err(failure)).boxed()
+    }
+}
+
+fn failure(error: dnc_client::Error) -> CheckError {
+    let kind = match error.status().map(tonic::Status::code) {
+        Some(Code::ResourceExhausted) => Kind::Exhausted,
+        Some(Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled | Code::Unknown | Code::Internal) => {
+            Kind::Unavailable
+        }
+        _ => Kind::Invalid,
+    };
+    let retry_after = error.status().and_then(dnc_client::pushback);
+    CheckError { kind, retry_after, message: crate::explain(error).to_string() }
+}

@@ -1,0 +1,169 @@
+//! `dnc scrub`: reads a lead file here, and sends only its numbers to the routers.
+
+mod checker;
+mod summary;
+mod watch;
+
+use std::fs::File;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::sync::Arc;
+
+use anyhow::{Context, Result, ensure};
+use dnc_client::Client;
+use dnc_scrub::{Mode, Receipt, Results, Scrub};
+use tokio_util::sync::CancellationToken;
+
+use self::checker::RouterChecker;
+use crate::args::Caller;
+use crate::shutdown;
+
+/// Arguments of `dnc scrub`.
+#[derive(clap::Args)]
+pub struct ScrubArgs {
+    /// The lead file: CSV or other delimited text, an Excel workbook, or one of these compressed. `-` reads standard input.
+    #[arg(required_unless_present = "watch")]
+    file: Option<PathBuf>,
+    /// Directory for the clean file, the blocked file and the receipt. It is created if necessary.
+    #[arg(long, value_name = "DIR", required_unless_present = "dry_run")]
+    out: Option<PathBuf>,
+    /// Keep a row that has a CLEAR number, and empty its other numbers.
+    #[arg(long, conflicts_with = "annotate")]
+    blank_blocked: bool,
+    /// Write one file with added verdict columns, instead of a clean and a blocked file.
+    #[arg(long)]
+    annotate: bool,
+    /// Do not escape cells that a spreadsheet would run as formulas.
+    #[arg(long)]
+    verbatim: bool,
+    /// The phone columns, as names or positions separated by commas. By default, they are detected.
+    #[arg(long, visible_alias = "phone-column", value_name = "COLUMNS")]
+    csv_column: Option<String>,
+    /// Country code of numbers that have none.
+    #[arg(long, value_name = "CODE", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=999))]
+    default_country: u16,
+    /// Brand that the calls are for. Opt-outs limited to another brand do not apply.
+    #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
+    brand: String,
+    /// Campaign that the calls belong to. Opt-outs limited to another campaign do not apply.
+    #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
+    campaign: String,
+    #[command(flatten)]
+    call: super::policy::CallKind,
+    /// Add columns with each number's time zones and weekly calling window. A scrub never blocks a row by the hour.
+    #[arg(long)]
+    with_hours: bool,
+    /// Person or system that scrubs, for the receipt and the audit log. Default: your login name.
+    #[arg(long, value_name = "NAME")]
+    checked_by: Option<String>,
+    /// Show how the file would be read. Needs no cluster.
+    #[arg(long, conflicts_with = "watch")]
+    dry_run: bool,
+    /// Delete the results of an earlier scrub in the --out directory first.
+    #[arg(long, conflicts_with = "watch")]
+    overwrite: bool,
+    /// Scrub each file that is dropped into this directory, until interrupted. The file and its results go to a new
+    /// subdirectory of --out.
+    #[arg(long, value_name = "DIR", conflicts_with = "file")]
+    watch: Option<PathBuf>,
+    /// With --watch: how long a file must be unchanged before it counts as complete.
+    #[arg(long, value_name = "SECONDS", default_value_t = 10)]
+    settle: u64,
+    #[command(flatten)]
+    caller: Caller,
+}
+
+/// Scrubs the file, or watches the directory.
+pub fn run(args: ScrubArgs) -> crate::Run {
+    Box::pin(async move {
+        let Some(path) = &args.file else { return watch::run(&args).await };
+        let input = open(path)?;
+        if args.dry_run {
+            summary::preview(&dnc_scrub::preview(&args.settings(path), input)?, args.caller.output)?;
+            return Ok(ExitCode::SUCCESS);
+        }
+        let out = args.out.as_deref().context("--out is required")?;
+        prepare(out, &input, args.overwrite)?;
+        let client = super::client(&args.caller)?;
+        let receipt = scrub(args.settings(path), input, out, &client, &shutdown::on_signals()?).await?;
+        summary::receipt(&receipt, out, args.caller.output)?;
+        Ok(ExitCode::from(u8::from(receipt.numbers_unknown > 0)))
+    })
+}
+
+/// Opens the input. A pipe is copied to a temporary file, because it is read more than once.
+fn open(path: &Path) -> Result<File> {
+    let failed = || format!("cannot read {}", path.display());
+    let mut file =
+        File::open(if path.as_os_str() == "-" { Path::new("/dev/stdin") } else { path }).with_context(failed)?;
+    if file.metadata().with_context(failed)?.is_file() {
+        return Ok(file);
+    }
+    let mut copy = tempfile::tempfile().context("cannot create a temporary file")?;
+    std::io::copy(&mut file, &mut copy).with_context(failed)?;
+    Ok(copy)
+}
+
+/// Creates the directory, and makes sure that no earlier result in it can be mistaken for one of this scrub.
+fn prepare(out: &Path, input: &File, overwrite: bool) -> Result<()> {
+    std::fs::create_dir_all(out).with_context(|| format!("cannot create {}", out.display()))?;
+    let input = input.metadata()?;
+    let earlier = Results::NAMES.map(|name| out.join(name)).into_iter().filter(|path| path.symlink_metadata().is_ok());
+    let earlier: Vec<PathBuf> = earlier.collect();
+    for path in &earlier {
+        let is_input = path.metadata().is_ok_and(|found| (found.dev(), found.ino()) == (input.dev(), input.ino()));
+        ensure!(!is_input, "{} is the input; choose another directory for --out", path.display());
+    }
+    for path in &earlier {
+        ensure!(
+            overwrite,
+            "{} already exists; choose another directory for --out, or pass --overwrite",
+            path.display()
+        );
+        std::fs::remove_file(path).with_context(|| format!("cannot delete {}", path.display()))?;
+    }
+    Ok(())
+}
+
+/// Scrubs one file into a directory that has no results yet.
+async fn scrub(scrub: Scrub, input: File, out: &Path, client: &Client, stop: &CancellationToken) -> Result<Receipt> {
+    let (out, stop, checker) = (out.to_owned(), stop.clone(), Arc::new(RouterChecker::new(client, &scrub)));
+    let work = move || {
+        let (watched, before) = (input.try_clone()?, input.metadata()?);
+        let bar = super::bar::bytes(before.len());
+        let results = scrub.run(input, &out, checker, &stop, &mut |bytes| bar.set_position(bytes));
+        bar.finish_and_clear();
+        let after = watched.metadata()?;
+        let is_unchanged = (after.len(), after.modified()?) == (before.len(), before.modified()?);
+        ensure!(is_unchanged, "{} changed during the scrub; scrub it again when it is complete", scrub.file_name);
+        results?.publish(&out).with_context(|| format!("cannot write the results to {}", out.display()))
+    };
+    tokio::task::spawn_blocking(work).await?
+}
+
+impl ScrubArgs {
+    fn settings(&self, path: &Path) -> Scrub {
+        let login = || std::env::var("USER").ok().filter(|name| !name.is_empty());
+        Scrub {
+            id: dnc_scrub::new_id(),
+            file_name: path.file_name().unwrap_or_default().to_string_lossy().into(),
+            reading: dnc_files::Options {
+                csv_column: self.csv_column.clone(),
+                default_country: self.default_country,
+                ..dnc_files::Options::default()
+            },
+            mode: match (self.annotate, self.blank_blocked) {
+                (true, _) => Mode::Annotate,
+                (false, true) => Mode::BlankBlocked,
+                (false, false) => Mode::Split,
+            },
+            verbatim: self.verbatim,
+            checked_by: self.checked_by.clone().or_else(login).unwrap_or_else(|| "dnc".into()),
+            brand: self.brand.clone(),
+            campaign: self.campaign.clone(),
+            call: self.call.options(),
+            with_hours: self.with_hours,
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! Entries by what they say.
+
+use std::process::ExitCode;
+
+use anyhow::Result;
+use dnc_proto::v1::{SearchSuppressionsRequest, Suppression};
+
+use crate::args::Caller;
+use crate::pages::Pages;
+use crate::{client, output, plain};
+
+#[derive(clap::Args)]
+pub struct Search {
+    /// Only opt-outs for this phone number.
+    #[arg(long, value_name = "NUMBER", default_value = "")]
+    number: String,
+    /// Only numbers that start with these digits: +4420, 1201, 201555.
+    #[arg(long, value_name = "DIGITS", default_value = "")]
+    prefix: String,
+    /// Only opt-outs with exactly this reason.
+    #[arg(long, value_name = "TEXT", default_value = "")]
+    reason: String,
+    /// Only opt-outs recorded by this person or system.
+    #[arg(long, value_name = "NAME", default_value = "")]
+    added_by: String,
+    /// Only opt-outs added (with --removed: removed) at or after this time, such as 2026-11-01T00:00:00Z.
+    #[arg(long, value_name = "TIME", default_value = "")]
+    from: String,
+    /// Only opt-outs added (with --removed: removed) at or before this time.
+    #[arg(long, value_name = "TIME", default_value = "")]
+    until: String,
+    /// Only opt-outs last verified before this time.
+    #[arg(long, value_name = "TIME", default_value = "")]
+    not_verified_since: String,
+    /// Show removed and expired opt-outs instead of active ones.
+    #[arg(long)]
+    removed: bool,
+    /// Only opt-outs in this registry.
+    #[arg(long, value_name = "NAME", default_value = "")]
+    registry: String,
+    #[command(flatten)]
+    pages: Pages,
+    #[command(flatten)]
+    caller: Caller,
+}
+
+// === impl Search ===
+
+impl Search {
+    pub async fn run(self) -> Result<ExitCode> {
+        let client = client(&self.caller)?;
+        let request = SearchSuppressionsRequest {
+            number: self.number,
+            prefix: self.prefix,
+            reason: self.reason,
+            added_by: self.added_by,
+            from: self.from,
+            until: self.until,
+            not_verified_since: self.not_verified_since,
+            removed: self.removed,
+            registry: self.registry,
+            ..Default::default()
+        };
+        let ask = async |limit, cursor| {
+            let page =
+                client.search_suppressions(SearchSuppressionsRequest { limit, cursor, ..request.clone() }).await?;
+            Ok((page.suppressions, page.cursor))
+        };
+        self.pages.show(self.caller.output, "suppressions", ask, table).await?;
+        Ok(ExitCode::SUCCESS)
+    }
+}
+
+fn table(found: &[Suppression]) -> Result<()> {
+    let is_removed = found.iter().any(|entry| entry.removal.is_some());
+    let mut head = vec!["NUMBER", "REGISTRY", "SCOPE", "ADDED", "BY", "EXPIRES", "VERIFIED", "ENTRY"];
+    let has_date = found.iter().any(|entry| !entry.requested_at.is_empty());
+    head.extend(has_date.then_some("REQUESTED"));
+    head.extend(if is_removed { vec!["REMOVED", "BY", "WHY"] } else { vec!["REASON"] });
+    let row = |entry: &Suppression| {
+        let mut row = vec![
+            entry.phone_number.clone(),
+            entry.registry.clone(),
+            plain(&entry.scope),
+            entry.added_at.clone(),
+            plain(&entry.added_by),
+            plain(&entry.expires_at),
+            entry.last_verified_at.clone(),
+            entry.suppression_id.clone(),
+        ];
+        row.extend(has_date.then(|| plain(&entry.requested_at)));
+        match &entry.removal {
+            Some(removal) => {
+                row.extend([removal.removed_at.clone(), plain(&removal.removed_by), plain(&removal.reason)]);
+            }
+            None => row.push(plain(&entry.reason)),
+        }
+        row
+    };
+    output::table(&head, &found.iter().map(row).collect::<Vec<_>>())
+}

@@ -1,0 +1,104 @@
+//! The flags and the output for a tenant's settings other than its subscriptions.
+
+use anyhow::{Context, Result};
+use clap::builder::NonEmptyStringValueParser;
+use dnc_proto::v1::{ExemptionSource, TenantSettings, TenantSettingsPatch};
+
+use super::{holds, requires};
+use crate::args::Output;
+use crate::{output, plain};
+
+#[derive(clap::Args)]
+pub struct SettingFlags {
+    /// Decline a shared state or litigation registry. Until the tenant subscribes or declines, numbers on that list are
+    /// UNKNOWN. Repeatable.
+    #[arg(long, value_name = "REGISTRY")]
+    declines: Vec<String>,
+    /// Undo --declines. Repeatable.
+    #[arg(long, value_name = "REGISTRY")]
+    remove_decline: Vec<String>,
+    /// Declare a brand. Once any is declared, every other name counts as no brand. Repeatable.
+    #[arg(long, value_name = "NAME")]
+    add_brand: Vec<String>,
+    /// Remove a declared brand. Repeatable.
+    #[arg(long, value_name = "NAME")]
+    remove_brand: Vec<String>,
+    /// Declare a campaign. Once any is declared, every other name counts as no campaign. Repeatable.
+    #[arg(long, value_name = "NAME")]
+    add_campaign: Vec<String>,
+    /// Remove a declared campaign. Repeatable.
+    #[arg(long, value_name = "NAME")]
+    remove_campaign: Vec<String>,
+    /// Whether a consumer's opt-out from one campaign applies to all campaigns.
+    #[arg(long, value_name = "true|false", num_args = 1)]
+    opt_outs_across_campaigns: Option<bool>,
+    /// Apply a source's exemptions only if it was imported in the last DAYS days. 0 removes the limit. Repeatable.
+    #[arg(long, value_name = "SOURCE=DAYS", value_parser = source_age)]
+    exemption_max_age: Vec<(String, u32)>,
+    /// The company's legal name. Reports show it, and it is the seller of reported calls that name none.
+    #[arg(long, value_name = "NAME")]
+    company_name: Option<String>,
+    /// Suspend the tenant: its checks are rejected, and its keys can only record opt-outs, revocations and calls.
+    #[arg(long, value_name = "REASON", value_parser = NonEmptyStringValueParser::new())]
+    suspend: Option<String>,
+    /// End a suspension.
+    #[arg(long, conflicts_with = "suspend")]
+    resume: bool,
+    /// Only for the tenant `default`: whether the cluster rejects requests that name no tenant.
+    #[arg(long, value_name = "true|false", num_args = 1)]
+    require_tenant: Option<bool>,
+}
+
+impl SettingFlags {
+    pub fn into_patch(self) -> TenantSettingsPatch {
+        TenantSettingsPatch {
+            add_declines: self.declines,
+            remove_declines: self.remove_decline,
+            add_brands: self.add_brand,
+            remove_brands: self.remove_brand,
+            add_campaigns: self.add_campaign,
+            remove_campaigns: self.remove_campaign,
+            opt_outs_across_campaigns: self.opt_outs_across_campaigns,
+            exemption_max_age_days: self.exemption_max_age.into_iter().collect(),
+            suspended: self.suspend.or(self.resume.then(String::new)),
+            require_tenant: self.require_tenant,
+            company_name: self.company_name,
+            ..TenantSettingsPatch::default()
+        }
+    }
+}
+
+fn source_age(text: &str) -> Result<(String, u32)> {
+    let parsed = text.rsplit_once('=').and_then(|(source, days)| Some((source.to_owned(), days.parse().ok()?)));
+    parsed.context("expected a source and a number of days, such as crm=3")
+}
+
+pub fn show(settings: &TenantSettings, how: Output) -> Result<()> {
+    if how != Output::Text {
+        return output::json(settings);
+    }
+    let source = |ExemptionSource { name, max_age_days, imported_on, .. }: &ExemptionSource| {
+        format!("{name}={max_age_days} (counted from {imported_on})")
+    };
+    let rollout: Vec<_> = settings.rollout.iter().map(|(registry, stage)| format!("{registry}={stage}")).collect();
+    let mut rows = vec![
+        ("tenant", settings.tenant.clone()),
+        ("company name", settings.company_name.clone()),
+        ("edition", settings.edition.to_string()),
+        ("subscriptions", holds(settings.holds.as_ref())),
+        ("declines", settings.declines.join(", ")),
+        ("requires", requires(settings.requires.as_ref())),
+        ("brands", settings.brands.join("; ")),
+        ("campaigns", settings.campaigns.join("; ")),
+        ("opt-outs across campaigns", settings.opt_outs_across_campaigns.to_string()),
+        ("exemption max age", settings.exemption_sources.iter().map(source).collect::<Vec<_>>().join("; ")),
+        ("rollout", rollout.join(", ")),
+        ("audit recording", settings.audit.clone().unwrap_or_default().recording),
+        ("suspended", settings.suspended.clone()),
+    ];
+    rows.extend(settings.require_tenant.then(|| ("require tenant", "true".to_owned())));
+    let rows: Vec<_> = rows.into_iter().map(|(name, value)| vec![name.to_owned(), plain(&value)]).collect();
+    output::table(&["SETTING", "VALUE"], &rows)?;
+    settings.notes.iter().for_each(output::warning);
+    Ok(())
+}

@@ -1,0 +1,397 @@
+//! `dnc webhook`: events that go out, and STOP messages that come in.
+
+use std::collections::HashMap;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use anyhow::{Context, Result};
+use dnc_proto::v1::{
+    CreateWebhookRequest, CreatedWebhook, DeliveryLog, ListDeliveriesRequest, ReplayEventsRequest,
+    ResyncWebhookRequest, SkipEventsRequest, TestWebhookRequest, UpdateWebhookRequest, VicidialSettings, Webhook,
+};
+
+use super::events::Filter;
+use super::{client, explain, plain};
+use crate::args::{Caller, Output};
+use crate::output::{self, thousands};
+
+/// Arguments of `dnc webhook`.
+#[derive(clap::Args)]
+pub struct WebhookArgs {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(clap::Subcommand)]
+enum Command {
+    /// Add an outbound webhook, which sends new events to a URL. Its signing secret is shown only once.
+    Add {
+        #[command(flatten)]
+        which: Which,
+        /// URL that receives the events.
+        url: String,
+        #[command(flatten)]
+        filter: Filter,
+        #[command(flatten)]
+        request: RequestOptions,
+    },
+    /// Add an outbound webhook that puts new opt-outs on a DNC list of VICIdial. Resync it to send the existing ones.
+    AddVicidial {
+        #[command(flatten)]
+        which: Which,
+        /// URL of the Non-Agent API, which ends with /vicidial/non_agent_api.php.
+        url: String,
+        /// File with user:password of a VICIdial API user; - for standard input.
+        #[arg(long, value_name = "FILE")]
+        secret_file: PathBuf,
+        /// Campaign that has the list. The default is the list of the whole system.
+        #[arg(long, value_name = "ID", default_value = "SYSTEM_INTERNAL")]
+        campaign_id: String,
+        /// Country calling code that the leads' phone numbers omit, or none. Other countries' numbers are sent in full.
+        #[arg(long, value_name = "CODE", default_value = "1")]
+        country_code: String,
+        /// Delete a number from the list when its last opt-out ends.
+        #[arg(long)]
+        remove_released: bool,
+    },
+    /// Add an inbound webhook, which turns text replies from a provider into opt-outs or reviews.
+    AddInbound {
+        #[command(flatten)]
+        which: Which,
+        /// SMS provider that sends the messages.
+        #[arg(long, value_parser = ["twilio", "telnyx", "bandwidth"])]
+        provider: String,
+        /// File with Twilio's auth token or shared key, Telnyx's public key, or user:password for Bandwidth; - for standard input.
+        #[arg(long, value_name = "FILE")]
+        secret_file: PathBuf,
+        /// For Twilio: the webhook URL, exactly as configured at Twilio. It must lead to
+        /// /api/v1/dnc/inbound/TENANT/NAME.
+        #[arg(long, required_if_eq("provider", "twilio"))]
+        url: Option<String>,
+        /// Scope of the opt-outs: tenant, "brand NAME" or "campaign NAME".
+        #[arg(long, default_value = "tenant")]
+        scope: String,
+        /// Also send every request of the provider to this URL of your own.
+        #[arg(long, value_name = "URL")]
+        forward_url: Option<String>,
+    },
+    /// List the tenant's webhooks and their status.
+    List(Caller),
+    /// Pause a webhook. Undelivered events are kept for up to a week.
+    Pause(Which),
+    /// Resume a paused webhook where delivery stopped.
+    Resume(Which),
+    /// Change a webhook's URL, secret or other settings.
+    #[command(group = clap::ArgGroup::new("change").required(true).multiple(true).args(["header", "header_file", "content_type"]))]
+    Update {
+        #[command(flatten)]
+        which: Which,
+        /// The new URL.
+        #[arg(long, group = "change")]
+        url: Option<String>,
+        /// File with the new secret; - for standard input.
+        #[arg(long, value_name = "FILE", group = "change")]
+        secret_file: Option<PathBuf>,
+        /// Generate a new secret for an outbound webhook.
+        #[arg(long, group = "change", conflicts_with = "secret_file")]
+        rotate: bool,
+        /// How long the old secret stays valid, such as 1h; 0s ends it at once. Default: 24h.
+        #[arg(long, value_name = "DURATION")]
+        overlap: Option<jiff::SignedDuration>,
+        #[command(flatten)]
+        request: RequestOptions,
+        /// Remove all extra headers.
+        #[arg(long, group = "change", conflicts_with_all = ["header", "header_file"])]
+        remove_headers: bool,
+        /// For an inbound webhook: where to forward requests. An empty value stops that.
+        #[arg(long, value_name = "URL", group = "change")]
+        forward_url: Option<String>,
+    },
+    /// Show an outbound webhook's last 100 delivery attempts, and its parked events.
+    Log(Which),
+    /// Give up events that the target rejects, so that the later events of their numbers are sent.
+    Skip {
+        #[command(flatten)]
+        which: Which,
+        /// Event IDs, as shown by `dnc webhook log`.
+        #[arg(value_name = "EVENT_ID", required_unless_present = "all_parked")]
+        event_ids: Vec<String>,
+        /// Give up all events that are parked now.
+        #[arg(long, conflicts_with = "event_ids")]
+        all_parked: bool,
+    },
+    /// Send the events since a time again, with the same IDs. Events are kept for a week.
+    Replay {
+        #[command(flatten)]
+        which: Which,
+        /// A time such as 2026-12-20T14:30:00-05:00, or how long ago, such as 2h.
+        #[arg(long, value_name = "TIME")]
+        since: String,
+    },
+    /// Send every active opt-out, for a target that is new or has missed events.
+    Resync(Which),
+    /// Send a test event, and show the response. Exits with 1 if the target does not accept it.
+    Test(Which),
+    /// Delete a webhook. Undelivered events are not sent.
+    Remove(Which),
+}
+
+#[derive(clap::Args)]
+struct Which {
+    /// The webhook's name.
+    name: String,
+    #[command(flatten)]
+    caller: Caller,
+}
+
+#[derive(clap::Args)]
+struct RequestOptions {
+    /// Extra request header, as "Name: value". Repeatable. It is stored encrypted; with update, these replace all others.
+    #[arg(long, value_name = "HEADER")]
+    header: Vec<String>,
+    /// File with such headers, one per line, which keeps secrets off the command line; - for standard input.
+    #[arg(long, value_name = "FILE")]
+    header_file: Option<PathBuf>,
+    /// Content type of the requests. Default: application/json.
+    #[arg(long, value_name = "TYPE", value_parser = ["application/json", "application/cloudevents+json"])]
+    content_type: Option<String>,
+}
+
+impl RequestOptions {
+    /// The headers and the content type.
+    fn read(self) -> Result<(HashMap<String, String>, String)> {
+        let file = self.header_file.as_deref().map(secret).transpose()?.unwrap_or_default();
+        let lines = self.header.iter().map(String::as_str).chain(file.lines().filter(|line| !line.trim().is_empty()));
+        let header =
+            |line: &str| line.split_once(':').map(|(name, value)| (name.trim().to_owned(), value.trim().to_owned()));
+        let headers = lines.map(header).collect::<Option<_>>().context("a header must look like \"Name: value\"")?;
+        Ok((headers, self.content_type.unwrap_or_default()))
+    }
+}
+
+/// Does what was asked.
+pub fn run(asked: WebhookArgs) -> crate::Run {
+    Box::pin(async move {
+        match asked.command {
+            Command::Add { which, url, filter, request } => {
+                let (headers, content_type) = request.read()?;
+                which
+                    .create(CreateWebhookRequest {
+                        url,
+                        filter: Some(filter.into()),
+                        headers,
+                        content_type,
+                        ..Default::default()
+                    })
+                    .await
+            }
+            Command::AddVicidial { which, url, secret_file, campaign_id, country_code, remove_released } => {
+                let vicidial = Some(VicidialSettings { campaign_id, country_code, remove_released });
+                which
+                    .create(CreateWebhookRequest { url, secret: secret(&secret_file)?, vicidial, ..Default::default() })
+                    .await
+            }
+            Command::AddInbound { which, provider, secret_file, url, scope, forward_url } => {
+                let forward_url = forward_url.unwrap_or_default();
+                let (secret, url) = (secret(&secret_file)?, url.unwrap_or_default());
+                which
+                    .create(CreateWebhookRequest { provider, secret, url, scope, forward_url, ..Default::default() })
+                    .await
+            }
+            Command::List(caller) => list(&caller).await,
+            Command::Pause(which) => {
+                which.update(UpdateWebhookRequest { paused: Some(true), ..Default::default() }).await
+            }
+            Command::Resume(which) => {
+                which.update(UpdateWebhookRequest { paused: Some(false), ..Default::default() }).await
+            }
+            Command::Update { which, url, secret_file, rotate, overlap, request, remove_headers, forward_url } => {
+                let (headers, content_type) = request.read()?;
+                let overlap_s = overlap
+                    .map(|overlap| u32::try_from(overlap.as_secs()))
+                    .transpose()
+                    .context("--overlap is out of range")?;
+                let (secret, url) =
+                    (secret_file.as_deref().map(secret).transpose()?.unwrap_or_default(), url.unwrap_or_default());
+                which
+                    .update(UpdateWebhookRequest {
+                        url,
+                        secret,
+                        rotate,
+                        overlap_s,
+                        headers,
+                        remove_headers,
+                        content_type,
+                        forward_url,
+                        ..Default::default()
+                    })
+                    .await
+            }
+            Command::Log(Which { name, caller }) => {
+                let log = client(&caller)?.list_deliveries(ListDeliveriesRequest { name }).await;
+                let log = log.map_err(explain).context("failed to read the delivery log")?;
+                if caller.output == Output::Text { print_log(&log) } else { output::json(&log) }
+            }
+            Command::Skip { which, event_ids, all_parked } => {
+                let done = client(&which.caller)?
+                    .skip_events(SkipEventsRequest { name: which.name.clone(), event_ids, all_parked })
+                    .await;
+                which.report(&done.map_err(explain).context("failed to skip the events")?, "the events are skipped")
+            }
+            Command::Replay { which, since } => {
+                let ago = since
+                    .parse::<jiff::SignedDuration>()
+                    .ok()
+                    .and_then(|ago| dnc_clock::timestamp().checked_sub(ago.abs()).ok());
+                let request =
+                    ReplayEventsRequest { name: which.name.clone(), since: ago.map_or(since, |time| time.to_string()) };
+                let done = client(&which.caller)?.replay_events(request).await;
+                which.report(&done.map_err(explain).context("failed to start the replay")?, "the replay has started")
+            }
+            Command::Resync(which) => {
+                let done =
+                    client(&which.caller)?.resync_webhook(ResyncWebhookRequest { name: which.name.clone() }).await;
+                which.report(&done.map_err(explain).context("failed to start the resync")?, "the resync has started")
+            }
+            Command::Test(which) => return which.test().await,
+            Command::Remove(Which { name, caller }) => {
+                client(&caller)?
+                    .delete_webhook(name.clone())
+                    .await
+                    .map_err(explain)
+                    .context("failed to delete the webhook")?;
+                match caller.output {
+                    Output::Json | Output::Jsonl => output::json(&serde_json::json!({ "deleted": name })),
+                    Output::Text => output::line(format_args!("webhook {name} is deleted")),
+                }
+            }
+        }?;
+        Ok(ExitCode::SUCCESS)
+    })
+}
+
+fn secret(file: &Path) -> Result<String> {
+    let text = if file == "-" { std::io::read_to_string(std::io::stdin()) } else { std::fs::read_to_string(file) };
+    let text = text.with_context(|| format!("failed to read {}", file.display()))?;
+    let secret = text.trim_start_matches('\u{feff}').trim();
+    anyhow::ensure!(!secret.is_empty(), "{} is empty", file.display());
+    Ok(secret.into())
+}
+
+async fn list(caller: &Caller) -> Result<()> {
+    let listed = client(caller)?.webhooks().await.map_err(explain).context("failed to list the webhooks")?;
+    match caller.output {
+        Output::Json | Output::Jsonl => output::list(caller.output, &listed, &listed.webhooks),
+        Output::Text if listed.webhooks.is_empty() => output::line("no webhooks"),
+        Output::Text => table(&listed.webhooks),
+    }
+}
+
+fn table(webhooks: &[Webhook]) -> Result<()> {
+    let row = |one: &Webhook| {
+        let place = if one.path.is_empty() { &one.url } else { &one.path };
+        let [delivered, backlog, parked] = [one.delivered, one.backlog, one.parked]
+            .map(|count| if one.path.is_empty() { thousands(count) } else { String::new() });
+        [&one.name, &one.kind, place, &one.state, &delivered, &backlog, &parked, &one.problem]
+            .map(|text| plain(text))
+            .into()
+    };
+    let rows: Vec<_> = webhooks.iter().map(row).collect();
+    output::table(&["NAME", "KIND", "URL", "STATE", "DELIVERED", "BACKLOG", "PARKED", "PROBLEM"], &rows)?;
+    webhooks.iter().flat_map(details).try_for_each(output::line)
+}
+
+fn details(one: &Webhook) -> impl Iterator<Item = String> {
+    let lines = [
+        (&one.backlog_since, format!("the oldest event that is being sent is from {}", one.backlog_since)),
+        (
+            &one.missed_events_at,
+            format!("MISSED opt-out events (found at {}); run dnc webhook resync", one.missed_events_at),
+        ),
+        (&one.forward_url, format!("forwards to {}", one.forward_url)),
+        (&one.last_message_at, format!("last message at {}: {}", one.last_message_at, one.last_message_outcome)),
+        (
+            &one.last_refusal_at,
+            format!("last of {} rejected requests at {}: {}", one.refusals, one.last_refusal_at, one.last_refusal),
+        ),
+    ];
+    let lines = lines.into_iter().filter(|(field, _)| !field.is_empty()).map(|(_, line)| line);
+    lines
+        .chain(one.vicidial.as_ref().map(|list| {
+            let removal = if list.remove_released { "deleted" } else { "kept" };
+            format!(
+                "VICIdial list {}, country code {}; released numbers are {removal}",
+                list.campaign_id, list.country_code
+            )
+        }))
+        .chain(one.resyncing.then(|| "a resync is in progress".into()))
+        .map(|line| format!("{}: {}", one.name, plain(&line)))
+}
+
+fn print_log(DeliveryLog { attempts, parked }: &DeliveryLog) -> Result<()> {
+    let rows = attempts.iter().map(|it| {
+        let result = if it.problem.is_empty() { format!("delivered ({})", it.status) } else { it.problem.clone() };
+        [&it.at, &it.event_id, &it.r#type, &it.phone_number, &it.duration_ms.to_string(), &result]
+            .map(|text| plain(text))
+            .into()
+    });
+    output::table(&["TIME", "EVENT", "TYPE", "NUMBER", "MS", "RESULT"], &rows.collect::<Vec<_>>())?;
+    if parked.is_empty() {
+        return Ok(());
+    }
+    let rows = parked.iter().map(|it| {
+        [&it.parked_at, &it.event_id, &it.r#type, &it.phone_number, &it.problem].map(|text| plain(text)).into()
+    });
+    output::line("")?;
+    output::table(&["PARKED", "EVENT", "TYPE", "NUMBER", "PROBLEM"], &rows.collect::<Vec<_>>())
+}
+
+// === impl Which ===
+
+impl Which {
+    async fn create(self, request: CreateWebhookRequest) -> Result<()> {
+        let made =
+            client(&self.caller)?.create_webhook(CreateWebhookRequest { name: self.name.clone(), ..request }).await;
+        self.show(made.map_err(explain).context("failed to create the webhook")?)
+    }
+
+    async fn update(self, request: UpdateWebhookRequest) -> Result<()> {
+        let changed =
+            client(&self.caller)?.update_webhook(UpdateWebhookRequest { name: self.name.clone(), ..request }).await;
+        self.show(changed.map_err(explain).context("failed to update the webhook")?)
+    }
+
+    async fn test(self) -> Result<ExitCode> {
+        let attempt = client(&self.caller)?.test_webhook(TestWebhookRequest { name: self.name }).await;
+        let attempt = attempt.map_err(explain).context("failed to test the webhook")?;
+        match (self.caller.output, attempt.problem.as_str()) {
+            (Output::Json | Output::Jsonl, _) => output::json(&attempt)?,
+            (_, "") => output::line(format_args!(
+                "the target accepted the event with {} in {} ms",
+                attempt.status, attempt.duration_ms
+            ))?,
+            (_, problem) => output::line(format_args!("the event was not delivered: {}", plain(problem)))?,
+        }
+        Ok(if attempt.problem.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    }
+
+    fn report(&self, now: &Webhook, done: &str) -> Result<()> {
+        match (self.caller.output, now.state.as_str()) {
+            (Output::Json | Output::Jsonl, _) => output::json(now),
+            (_, "paused") => output::line("the webhook is paused; this takes effect when you resume it"),
+            _ => output::line(format_args!("{done}; follow the webhook with dnc webhook list")),
+        }
+    }
+
+    fn show(&self, now: CreatedWebhook) -> Result<()> {
+        if self.caller.output != Output::Text {
+            return output::json(&now);
+        }
+        table(now.webhook.as_slice())?;
+        if now.secret.is_empty() {
+            Ok(())
+        } else {
+            output::line(format_args!("\nsigning secret, shown only once: {}", now.secret))
+        }
+    }
+}

@@ -1,0 +1,163 @@
+//! A cluster's data as hashes, read through the public API, and how two clusters differ.
+
+use std::collections::{BTreeMap, HashMap};
+
+use dnc_client::{Client, Error};
+use dnc_commands::pages::PAGE;
+use dnc_proto::v1;
+use jiff::Timestamp;
+use serde::Serialize;
+use sha2::{Digest, Sha256};
+
+/// For each kind of data, the hash of each item's content by the hash of its identity.
+#[derive(Default)]
+pub struct Inventory(BTreeMap<&'static str, HashMap<u64, u64>>);
+
+/// How the items of one kind compare.
+#[derive(Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Comparison {
+    pub kind: &'static str,
+    pub same: u64,
+    pub missing: u64,
+    pub different: u64,
+    pub extra: u64,
+    /// Items that changed in the running cluster during the drill, and so cannot be compared.
+    pub changed_meanwhile: u64,
+}
+
+fn hash(value: &impl Serialize) -> u64 {
+    let digest = Sha256::digest(serde_json::to_vec(value).expect("messages are JSON"));
+    digest[..8].iter().fold(0, |hash, byte| hash << 8 | u64::from(*byte))
+}
+
+/// Each cluster ends an entry that has expired at a time of its own.
+fn has_expired(expires_at: &str) -> bool {
+    expires_at.parse::<Timestamp>().is_ok_and(|end| end <= dnc_clock::timestamp())
+}
+
+impl Inventory {
+    /// Reads everything that a restore brings back, except API keys and counters.
+    pub async fn read(client: &Client) -> Result<Self, Error> {
+        let mut all = Self::default();
+        for tenant in client.list_tenants().await?.tenants {
+            all.read_tenant(&client.clone().for_tenant(&tenant.name)?, &tenant.name).await?;
+        }
+        Ok(all)
+    }
+
+    async fn read_tenant(&mut self, client: &Client, tenant: &str) -> Result<(), Error> {
+        let settings = client.get_tenant_settings().await?;
+        self.add("tenants", &tenant, &v1::TenantSettings { edition: 0, ..settings });
+        self.add_policies(tenant, client.get_policies().await?);
+        for it in client.list_registries().await?.registries {
+            let content = (&it.settings, it.active_version, it.numbers, &it.coverage, &it.owner);
+            self.add("registries", &it.name, &content);
+        }
+        for rule in client.list_rules("").await?.rules {
+            self.add("rules", &rule.id, &rule);
+        }
+        for it in client.webhooks().await?.webhooks {
+            self.add("webhooks", &(tenant, &it.name), &(&it.kind, &it.url, &it.filter, &it.scope));
+        }
+        // Active entries first: one that ends meanwhile is then found again.
+        for ended in [false, true] {
+            let mut cursor = Some(String::new());
+            while let Some(after) = cursor {
+                let request =
+                    v1::SearchSuppressionsRequest { removed: ended, limit: PAGE, cursor: after, ..Default::default() };
+                let page = client.search_suppressions(request).await?;
+                for it in page.suppressions.iter().filter(|it| !has_expired(&it.expires_at)) {
+                    self.add("opt-outs", &(tenant, &it.phone_number, &it.registry, &it.suppression_id), it);
+                }
+                cursor = Some(page.cursor).filter(|next| !next.is_empty());
+            }
+            let mut cursor = Some(String::new());
+            while let Some(after) = cursor {
+                let request = v1::SearchExemptionsRequest { ended, limit: PAGE, cursor: after, ..Default::default() };
+                let page = client.search_exemptions(request).await?;
+                for it in page.exemptions.iter().filter(|it| !has_expired(&it.expires_at)) {
+                    self.add("exemptions", &(tenant, &it.phone_number, &it.exemption_id), it);
+                }
+                cursor = Some(page.cursor).filter(|next| !next.is_empty());
+            }
+        }
+        Ok(())
+    }
+
+    /// Built-in rules have no ID. They are part of the binary, and not of a backup.
+    fn add_policies(&mut self, tenant: &str, mut policies: v1::Policies) {
+        policies.hours_rules.retain(|rule| !rule.id.is_empty());
+        policies.consent_rules.retain(|rule| !rule.id.is_empty());
+        let v1::Policies { hours, consent, defaults, hours_rules, consent_rules, closures, .. } = policies;
+        self.add("policies", &tenant, &(hours, consent, defaults, hours_rules, consent_rules, closures));
+    }
+
+    fn add(&mut self, kind: &'static str, identity: &impl Serialize, content: &impl Serialize) {
+        self.0.entry(kind).or_default().insert(hash(identity), hash(content));
+    }
+
+    /// Compares a restored cluster with the running one, as it was before and after the restore.
+    pub fn compare(&self, before: &Inventory, after: &Inventory) -> Vec<Comparison> {
+        let none = HashMap::new();
+        let compare = |kind: &'static str| {
+            let [restored, before, after] = [self, before, after].map(|all| all.0.get(kind).unwrap_or(&none));
+            let mut found = Comparison { kind, ..Comparison::default() };
+            let later = after.keys().filter(|id| !before.contains_key(id));
+            let only_restored = restored.keys().filter(|id| !before.contains_key(id) && !after.contains_key(id));
+            for id in before.keys().chain(later).chain(only_restored) {
+                *match (before.get(id), restored.get(id)) {
+                    (running, _) if running != after.get(id) => &mut found.changed_meanwhile,
+                    (running, restored) if running == restored => &mut found.same,
+                    (_, None) => &mut found.missing,
+                    (None, _) => &mut found.extra,
+                    _ => &mut found.different,
+                } += 1;
+            }
+            found
+        };
+        ["tenants", "registries", "rules", "webhooks", "opt-outs", "exemptions", "policies"].map(compare).into()
+    }
+}
+
+impl Comparison {
+    /// Whether the restored cluster has exactly what the running one has.
+    pub fn matches(&self) -> bool {
+        self.missing + self.different + self.extra == 0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn of(rules: &[(u8, &str)]) -> Inventory {
+        let mut all = Inventory::default();
+        rules.iter().for_each(|(id, content)| all.add("rules", id, content));
+        all
+    }
+
+    #[test]
+    fn a_policy_mode_or_closure_is_a_difference_and_a_built_in_rule_is_not() {
+        let matches = |policies| {
+            let (mut restored, mut running) = (Inventory::default(), Inventory::default());
+            restored.add_policies("default", v1::Policies::default());
+            running.add_policies("default", policies);
+            restored.compare(&running, &running).iter().all(Comparison::matches)
+        };
+        assert!(!matches(v1::Policies { hours: "enforce".into(), ..Default::default() }));
+        assert!(!matches(v1::Policies { closures: vec![v1::Closure::default()], ..Default::default() }));
+        assert!(matches(v1::Policies { hours_rules: vec![v1::HoursRule::default()], ..Default::default() }));
+    }
+
+    #[test]
+    fn only_items_that_did_not_change_during_the_drill_count_as_differences() {
+        let before = of(&[(1, "a"), (2, "a"), (3, "a"), (4, "a")]);
+        let after = of(&[(1, "a"), (2, "a"), (3, "a"), (4, "b"), (5, "a")]);
+        let found = of(&[(1, "a"), (3, "b"), (6, "a")]).compare(&before, &after);
+        assert_eq!(
+            found[2],
+            Comparison { kind: "rules", same: 1, missing: 1, different: 1, extra: 1, changed_meanwhile: 2 }
+        );
+        assert!(before.compare(&before, &after).iter().all(Comparison::matches));
+    }
+}

@@ -1,0 +1,183 @@
+//! `dnc backup drill`: restores the backups into a temporary cluster in this process, and compares it with the running one.
+
+mod inventory;
+
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail, ensure};
+use dnc_backup::BackupOptions;
+use dnc_client::Client;
+use dnc_commands::args::{Caller, Output};
+use dnc_commands::backup::Bar;
+use dnc_commands::{client, explain, output, plain, shutdown};
+use dnc_proto::v1::{BackupResult, ListBackupsRequest, RestoreBackupRequest};
+use dnc_router::{AuthenticationMode, Options};
+use jiff::Timestamp;
+use serde::Serialize;
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+
+use self::inventory::{Comparison, Inventory};
+use crate::dev::{Cluster, READY_LIMIT};
+use crate::listen::bind_loopback;
+use crate::roles;
+
+/// How long the change log may take to include what the running cluster had.
+const CATCH_UP: Duration = Duration::from_secs(60);
+const POLL: Duration = Duration::from_secs(1);
+
+/// Arguments of `dnc backup drill`.
+#[derive(clap::Args)]
+pub struct Drill {
+    /// Backup location, as this machine reaches it: file:///directory, or s3://bucket/path with the credentials in the
+    /// environment.
+    #[arg(value_name = "LOCATION")]
+    place: String,
+    /// File with the keys that the backups are encrypted with. Default: `backup.key_file` of --config.
+    #[arg(long, value_name = "FILE")]
+    backup_key_file: Option<PathBuf>,
+    /// A router's configuration file, for `backup.key_file` and the S3 settings. DNC_ variables apply too.
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+    /// Directory for the temporary cluster, which is deleted afterwards. Default: the system's temporary directory.
+    #[arg(long, value_name = "DIR")]
+    temp_dir: Option<PathBuf>,
+    #[command(flatten)]
+    caller: Caller,
+}
+
+#[derive(Serialize)]
+struct Report {
+    passed: bool,
+    restore: BackupResult,
+    restore_seconds: f64,
+    compared: Vec<Comparison>,
+}
+
+impl Drill {
+    pub(super) async fn run(self, bar: &Bar) -> Result<ExitCode> {
+        let running = client(&self.caller)?;
+        let status = running.cluster_status().await.map_err(explain).context("failed to reach the running cluster")?;
+        ensure!(!status.cluster_id.is_empty(), "the running cluster does not report its ID; finish its upgrade first");
+        let parent = self.temp_dir.clone().unwrap_or_else(std::env::temp_dir);
+        let directory = tempfile::Builder::new()
+            .prefix("dnc-drill-")
+            .permissions(Permissions::from_mode(0o700))
+            .tempdir_in(&parent);
+        let directory = directory.with_context(|| format!("failed to create a directory in {}", parent.display()))?;
+        let (interrupted, stop) = (shutdown::on_signals()?, CancellationToken::new());
+        let (mut cluster, temporary) = self.start(directory.path(), &stop)?;
+        let drilling = async {
+            cluster.ready(READY_LIMIT).await.context("failed to start the temporary cluster")?;
+            self.drill(&running, &temporary, status.cluster_id, bar).await
+        };
+        let report = interrupted.run_until_cancelled(drilling).await;
+        bar.finish();
+        stop.cancel();
+        let ended = cluster.ended().await;
+        let Some(report) = report.transpose()? else { bail!("the drill was interrupted") };
+        ended?;
+        match self.caller.output {
+            Output::Json | Output::Jsonl => output::json(&report)?,
+            Output::Text => print(&report)?,
+        }
+        Ok(if report.passed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    }
+
+    /// Starts a cluster without an archive or a backup location, which only the returned client can use.
+    fn start(&self, directory: &Path, stop: &CancellationToken) -> Result<(Cluster, Client)> {
+        let configured = roles::router::options(self.config.as_deref())?;
+        let (key, admin_key_file) = (dnc_router::generate_api_key(), directory.join("admin.key"));
+        std::fs::write(&admin_key_file, key.expose()).context("failed to write the temporary cluster's key")?;
+        let key_file = self.backup_key_file.clone().unwrap_or(configured.backup.key_file);
+        if !key_file.as_os_str().is_empty() {
+            std::fs::File::open(&key_file)
+                .with_context(|| format!("failed to read the backup key file {}", key_file.display()))?;
+        }
+        let options = Options {
+            is_drill: true,
+            authentication: AuthenticationMode::Required,
+            admin_key_file,
+            backup: BackupOptions { key_file, ..BackupOptions::default() },
+            sync: dnc_router::SyncOptions { places: Vec::new(), ..configured.sync },
+            console: false,
+            ..Options::default()
+        };
+        let (grpc, http) = (bind_loopback()?, bind_loopback()?);
+        let client = Client::new([format!("http://{}", grpc.address)])?.with_key(key.expose())?;
+        Ok((Cluster::start(directory, options, grpc.listener, http.listener, Arc::new(String::new), stop)?, client))
+    }
+
+    async fn drill(&self, running: &Client, temporary: &Client, cluster_id: String, bar: &Bar) -> Result<Report> {
+        let read = async |client: &Client, which: &str| {
+            Inventory::read(client)
+                .await
+                .map_err(explain)
+                .with_context(|| format!("failed to read the {which} cluster"))
+        };
+        let before = read(running, "running").await?;
+        let is_log_stuck = self.wait_for_log(temporary, &cluster_id).await?;
+        let request = RestoreBackupRequest {
+            place: self.place.clone(),
+            latest: true,
+            cluster_id,
+            with_keys: true,
+            ..Default::default()
+        };
+        let began = Instant::now();
+        let restore = temporary.restore_backup(request, |now| bar.show(&now)).await;
+        let (restore, restore_seconds) =
+            (restore.map_err(explain).context("failed to restore the backup")?, began.elapsed().as_secs_f64());
+        let restored = read(temporary, "temporary").await?;
+        let compared = restored.compare(&before, &read(running, "running").await?);
+        let passed = !is_log_stuck && compared.iter().all(Comparison::matches);
+        Ok(Report { passed, restore, restore_seconds, compared })
+    }
+
+    /// Waits until the change log has advanced twice, so that a round has started since now. Clocks need not agree.
+    /// Returns whether it is stuck.
+    async fn wait_for_log(&self, temporary: &Client, cluster_id: &str) -> Result<bool> {
+        let (deadline, mut seen) = (Instant::now() + CATCH_UP, Vec::<Timestamp>::new());
+        while seen.len() < 3 {
+            let listed = temporary.list_backups(ListBackupsRequest { place: self.place.clone() }).await;
+            let logs = listed.map_err(explain).context("failed to list the backups")?.change_logs;
+            let Some(log) = logs.iter().find(|log| log.cluster_id == cluster_id) else { return Ok(false) };
+            seen.extend(log.complete_through.parse::<Timestamp>().ok());
+            seen.dedup();
+            if seen.len() < 3 && Instant::now() > deadline {
+                output::warning(format_args!("the change log is stuck at {}", plain(&log.complete_through)));
+                return Ok(true);
+            }
+            sleep(POLL).await;
+        }
+        Ok(false)
+    }
+}
+
+fn print(report: &Report) -> Result<()> {
+    let row = |it: &Comparison| {
+        let counts = [it.same, it.missing, it.different, it.extra, it.changed_meanwhile].map(output::thousands);
+        std::iter::once(it.kind.to_owned()).chain(counts).collect()
+    };
+    let rows: Vec<Vec<String>> = report.compared.iter().map(row).collect();
+    output::table(&["DATA", "SAME", "MISSING", "DIFFERENT", "EXTRA", "CHANGED MEANWHILE"], &rows)?;
+    let Report { restore, restore_seconds, .. } = report;
+    restore.notes.iter().try_for_each(|note| output::line(format_args!("note: {}", plain(note))))?;
+    output::line(format_args!(
+        "restored {} and its change log (changes: {}) in {restore_seconds:.1} s, complete through {}",
+        restore.backup.as_ref().map_or("", |backup| &backup.name),
+        output::thousands(restore.replayed_changes),
+        restore.complete_through
+    ))?;
+    output::line(match report.passed {
+        true => "the drill passed: the restored data is the same as the running cluster's",
+        false => {
+            "THE DRILL FAILED: the restored data differs, or the change log is stuck; see the notes above and dnc doctor, and create a full backup: dnc backup create"
+        }
+    })
+}

@@ -1,0 +1,57 @@
+//! An admitted request.
+
+use std::ops::Deref;
+use std::sync::Arc;
+use std::time::Duration;
+
+use dnc_core::access::Principal;
+use dnc_core::ids::TenantId;
+use dnc_core::privacy::{log_key, masked};
+use dnc_pipeline::Ticket;
+
+use crate::{Context, Result};
+
+/// One request to an operation. It dereferences to the router's [`Context`].
+#[derive(Clone)]
+pub struct Call {
+    /// The router.
+    pub context: Arc<Context>,
+    /// The request's admission.
+    pub ticket: Ticket,
+    /// The client's timeout, if it sent one.
+    pub timeout: Option<Duration>,
+}
+
+impl Call {
+    /// The client's identity and role.
+    pub fn principal(&self) -> Result<Principal> {
+        Ok(self.ticket.principal()?)
+    }
+
+    /// The request's tenant.
+    pub fn tenant(&self) -> Result<TenantId> {
+        Ok(self.ticket.tenant()?)
+    }
+
+    /// The same for a request that may concern all tenants. If it does, it needs a cluster-wide key.
+    pub fn tenant_or_all(&self, is_cluster_wide: bool) -> Result<TenantId> {
+        if !is_cluster_wide {
+            return self.tenant();
+        }
+        self.ticket.check_cluster_wide()?;
+        Ok(self.ticket.tenant_or_default()?)
+    }
+
+    /// The request ID for spans, with any phone number in it masked.
+    pub fn masked_request_id(&self) -> String {
+        masked(self.ticket.request_id(), log_key(&self.cluster.known().catalog)).into_owned()
+    }
+}
+
+impl Deref for Call {
+    type Target = Context;
+
+    fn deref(&self) -> &Context {
+        &self.context
+    }
+}

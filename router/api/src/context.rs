@@ -1,0 +1,69 @@
+//! What all services of a router share.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use dnc_cluster::SharedCluster;
+use dnc_cluster::shares::Shares;
+use dnc_pipeline::{Mode, Pipeline};
+use tokio_util::sync::CancellationToken;
+
+use crate::Origin;
+
+/// The state of a router that belongs to no single service.
+pub struct Context {
+    /// The shards and the catalog.
+    pub cluster: SharedCluster,
+    /// Authentication, admission and checks.
+    pub pipeline: Pipeline,
+    /// The settings of the APIs.
+    pub settings: Settings,
+    /// The uploads that may be processed concurrently.
+    pub upload_slots: Arc<Shares>,
+    /// Canceled when the router begins to shut down.
+    pub stop: CancellationToken,
+    /// Canceled when the router knows whether this cluster replaces a lost one.
+    pub predecessor_search: CancellationToken,
+}
+
+/// The router settings that apply to every API.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// Whether clients need a key.
+    pub authentication: Mode,
+    /// The other sites whose pages may use the REST API.
+    pub allowed_origins: Vec<Origin>,
+    /// The time limit of a check.
+    pub check_deadline: Duration,
+    /// The time limit of a write.
+    pub write_deadline: Duration,
+    /// The time for a request's head to arrive.
+    pub header_read: Duration,
+    /// The age at which a client is asked to reconnect.
+    pub max_connection_age: Duration,
+    /// The largest REST body, except for bulk writes and uploads.
+    pub max_body_bytes: usize,
+    /// The most numbers in a REST bulk check.
+    pub max_bulk_rest: usize,
+    /// The largest upload, also when it is unpacked.
+    pub max_upload_bytes: u64,
+    /// The longest pause in an upload.
+    pub upload_idle: Duration,
+    /// The directory for temporary files.
+    pub spool_dir: PathBuf,
+    /// Whether unary gRPC checks bypass the general HTTP/2 server.
+    pub shortcut: bool,
+    /// Whether this is the temporary cluster of a restore drill, which must not contact other systems.
+    pub is_drill: bool,
+}
+
+impl Context {
+    /// Whether this router has finished starting.
+    pub fn is_ready(&self) -> bool {
+        self.predecessor_search.is_cancelled()
+            && dnc_cluster::can_answer(&self.cluster.known().catalog)
+            && self.cluster.knows_time()
+            && self.pipeline.audit().is_ready()
+    }
+}

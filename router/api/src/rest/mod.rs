@@ -1,0 +1,38 @@
+//! The REST side of a service: route groups, extractors, errors and shared OpenAPI parameters.
+
+pub mod problem;
+mod read;
+mod schemas;
+mod write_id;
+
+use axum::extract::Request;
+use axum::response::Response;
+pub use dnc_proto::json::{AreaText, IdText, NameText, PhoneText};
+use utoipa_axum::router::OpenApiRouter;
+
+pub use self::problem::{Problem, body_problem, parameter_problem};
+pub use self::read::{Body, NamePath, OptionalBody, Params, PhonePath, Tenant, essence};
+pub use self::schemas::{Binary, KeyHeader, RegistryPath, TenantHeader};
+pub use self::write_id::{IDEMPOTENCY_KEY, WriteId};
+
+/// The path of the WebSocket. The server needs it, because browsers do not apply the same-origin policy there.
+pub const SOCKET_PATH: &str = "/ws/dnc";
+
+/// The routes of all services, grouped by the middleware that they get.
+#[derive(Default)]
+pub struct Routes {
+    /// Subject to the router's request timeout.
+    pub brief: Vec<OpenApiRouter>,
+    /// The same, and an `Idempotency-Key` is bound to the request's content.
+    pub keyed: Vec<OpenApiRouter>,
+    /// Uploads, downloads and other operations that limit their own time.
+    pub long: Vec<OpenApiRouter>,
+    /// Called for each routed request.
+    pub interceptors: Vec<Interceptor>,
+}
+
+/// Sees a request before it is admitted, and can ask to see its response, even if that is a rejection by the server.
+pub type Interceptor = Box<dyn Fn(&mut Request) -> Option<ResponseFilter> + Send + Sync>;
+
+/// Observes or replaces a complete response.
+pub type ResponseFilter = Box<dyn FnOnce(Response) -> Response + Send>;

@@ -1,0 +1,60 @@
+//! Generates `docs/reference/errors.md` from the error codes and their doc comments.
+
+use std::fmt::Write;
+
+use dnc_core::failure::{Failure, Kind};
+use serde_json::{Value, json};
+use utoipa::PartialSchema;
+
+use super::{Code, Problem};
+
+const INTRODUCTION: &str = "# Error codes
+
+Generated from the code by `make reference`. **After any error, do not call the number.**
+
+A REST error is `application/problem+json` with one of these values in `code`. Over gRPC, the same error has the status shown, if any. Codes \
+are stable across releases; messages are not. [The API](../calling.md) explains when to retry.
+
+| code | HTTP status | gRPC status | meaning |
+| --- | --- | --- | --- |
+";
+
+const KINDS: [Kind; 10] = [
+    Kind::Invalid,
+    Kind::Unauthenticated,
+    Kind::Forbidden,
+    Kind::NotFound,
+    Kind::Precondition,
+    Kind::Exists,
+    Kind::Aborted,
+    Kind::Exhausted,
+    Kind::Unavailable,
+    Kind::Internal,
+];
+
+#[derive(Debug, thiserror::Error)]
+#[error("sample")]
+struct Sample(Kind);
+
+impl Failure for Sample {
+    fn kind(&self) -> Kind {
+        self.0
+    }
+}
+
+#[test]
+fn the_error_reference_is_current() {
+    let mut page = INTRODUCTION.to_owned();
+    let source = include_str!("code.rs");
+    for name in json!(Code::schema())["enum"].as_array().expect("an enum") {
+        let code: Code = serde_json::from_value(name.clone()).expect("a code");
+        assert_eq!(*name, Value::from(code.as_str()));
+        let (before, _) = source.split_once(&format!("\n    {code:?},\n")).expect("a variant");
+        let (_, meaning) = before.rsplit_once("/// ").expect("a doc comment");
+        let sample = KINDS.into_iter().map(Sample).find(|sample| Problem::of(sample).code == code);
+        let grpc = sample.map(|sample| format!("`{:?}`", crate::grpc::status(&sample).code()));
+        let (name, status, grpc) = (code.as_str(), code.status().as_u16(), grpc.unwrap_or_default());
+        writeln!(page, "| `{name}` | {status} | {grpc} | {meaning} |").expect("a string");
+    }
+    expect_test::expect_file![concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/errors.md")].assert_eq(&page);
+}

@@ -1,0 +1,183 @@
+//! Uploaded lead, opt-out and exemption files, for REST and gRPC. Each is a temporary file in the spool directory.
+
+use std::fs::File;
+use std::io::{self, Read, Seek, SeekFrom};
+use std::time::Duration;
+
+use axum::Json;
+use axum::body::Body;
+use axum::http::{HeaderMap, StatusCode};
+use dnc_cluster::shares::{Account, Permit};
+use dnc_core::failure::{Failure, Invalid, Kind};
+use dnc_files::ColumnMapping;
+use dnc_proto::v1;
+use futures::{Stream, StreamExt, TryStreamExt};
+use prost::bytes::Bytes;
+use tokio::io::{AsyncSeekExt, AsyncWriteExt};
+use tokio::time::{Instant, timeout_at};
+
+use crate::rest::{Problem, essence};
+use crate::{Call, Result};
+
+/// The most text that an uploaded workbook may keep in the router's memory.
+const MAX_WORKBOOK_BYTES: u64 = 64 << 20;
+
+/// The time for a whole file to arrive, so that a slow client cannot keep its slot.
+const MAX_TIME: Duration = Duration::from_secs(3_600);
+
+/// Why an upload was not accepted.
+#[derive(Debug, thiserror::Error)]
+#[allow(missing_docs, reason = "the messages describe the variants")]
+pub enum UploadError {
+    #[error("too many uploads are in progress on this router (max_uploads); retry shortly")]
+    Busy(Duration),
+    #[error("the file is larger than {0} bytes (max_upload_bytes); use the dnc command, which reads it locally")]
+    TooLarge(u64),
+    #[error("the upload was interrupted or too slow; send the file again")]
+    Interrupted,
+    #[error("cannot store the upload: {0}")]
+    Spool(#[from] io::Error),
+}
+
+/// A file that has arrived completely. It occupies a slot until it is dropped.
+pub struct Spooled {
+    /// Positioned at its start.
+    pub file: File,
+    /// One of `max_uploads`.
+    pub slot: Permit,
+}
+
+/// The name of a file in messages, and how it is read.
+pub fn settings(
+    file_name: String,
+    default_country: u32,
+    max_bytes: u64,
+) -> std::result::Result<(String, dnc_files::Options), Invalid> {
+    Invalid::limit("file_name", &file_name, 255)?;
+    let default_country = u16::try_from(default_country.max(1)).ok().filter(|code| *code <= 999);
+    let reading = dnc_files::Options {
+        default_country: default_country.ok_or_else(|| Invalid::new("default_country", "must be at most 999"))?,
+        max_bytes,
+        max_workbook_bytes: MAX_WORKBOOK_BYTES,
+        ..dnc_files::Options::default()
+    };
+    Ok((if file_name.is_empty() { "upload".into() } else { file_name }, reading))
+}
+
+/// Takes one of the tenant's slots, and stores the file.
+pub async fn spool(call: &Call, mut chunks: impl Stream<Item = Result<Bytes>> + Unpin) -> Result<Spooled> {
+    let slot = call.upload_slots.take(Account::Tenant(call.tenant()?), 1, &call.cluster.known().catalog);
+    let slot = slot.map_err(|why| UploadError::Busy(why.retry_after))?;
+    let (max, idle) = (call.settings.max_upload_bytes, call.settings.upload_idle);
+    let mut file =
+        tokio::fs::File::from_std(tempfile::tempfile_in(&call.settings.spool_dir).map_err(UploadError::Spool)?);
+    let (mut bytes, deadline) = (0, Instant::now() + MAX_TIME);
+    while let Some(chunk) =
+        timeout_at(deadline.min(Instant::now() + idle), chunks.next()).await.map_err(|_| UploadError::Interrupted)?
+    {
+        let chunk = chunk?;
+        bytes += chunk.len() as u64;
+        if bytes > max {
+            return Err(UploadError::TooLarge(max).into());
+        }
+        file.write_all(&chunk).await.map_err(UploadError::Spool)?;
+    }
+    file.flush().await.map_err(UploadError::Spool)?;
+    file.rewind().await.map_err(UploadError::Spool)?;
+    Ok(Spooled { file: file.into_std().await, slot })
+}
+
+/// Stores an opt-out file, an exemption file or a call log.
+pub async fn receive(
+    call: &Call,
+    file_name: &str,
+    default_country: u32,
+    chunks: impl Stream<Item = Result<Bytes>> + Unpin,
+) -> Result<UploadedFile<Spooled>> {
+    let (name, reading) = settings(file_name.into(), default_country, call.settings.max_upload_bytes)?;
+    Ok(UploadedFile { name, content: spool(call, chunks).await?, reading })
+}
+
+impl Read for Spooled {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.file.read(buffer)
+    }
+}
+
+impl Seek for Spooled {
+    fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
+        self.file.seek(to)
+    }
+}
+
+impl Failure for UploadError {
+    fn kind(&self) -> Kind {
+        match self {
+            Self::Busy(_) => Kind::Exhausted,
+            Self::TooLarge(_) | Self::Interrupted => Kind::Invalid,
+            Self::Spool(_) => Kind::Unavailable,
+        }
+    }
+
+    fn retry_after(&self) -> Option<Duration> {
+        if let Self::Busy(wait) = self { Some(*wait) } else { None }
+    }
+}
+
+/// A file that has arrived completely.
+pub struct UploadedFile<R> {
+    /// Its name, for messages.
+    pub name: String,
+    /// Its bytes.
+    pub content: R,
+    /// Its default country and limits.
+    pub reading: dnc_files::Options,
+}
+
+/// The items of a comma-separated parameter.
+pub fn items_of(list: &str) -> impl Iterator<Item = &str> {
+    list.split(',').filter(|item| !item.trim().is_empty())
+}
+
+/// The column mappings in a parameter.
+pub fn mappings(list: &str) -> std::result::Result<Vec<ColumnMapping>, Invalid> {
+    items_of(list).map(|item| item.parse().map_err(|why: &str| Invalid::new("column", why))).collect()
+}
+
+/// The bytes of a file that is the body of a request.
+#[expect(clippy::result_large_err, reason = "handlers return it")]
+pub fn chunks(
+    headers: &HeaderMap,
+    body: Body,
+) -> std::result::Result<impl Stream<Item = Result<Bytes>> + Unpin + use<>, Problem> {
+    if essence(headers).to_ascii_lowercase().starts_with("multipart/") {
+        return Err(Problem::malformed("send the file itself as the body, not a form: curl --data-binary @FILE"));
+    }
+    Ok(body.into_data_stream().map_err(|_| UploadError::Interrupted.into()))
+}
+
+/// The REST response to an upload.
+pub fn response(result: v1::UploadResult) -> (StatusCode, Json<v1::UploadResult>) {
+    (if result.rejected > 0 { StatusCode::MULTI_STATUS } else { StatusCode::OK }, Json(result))
+}
+
+/// Reads the header of an upload RPC and stores its file. The requests have the same shape but no common type.
+#[macro_export]
+macro_rules! header_and_file {
+    ($call:expr, $parts:expr, $module:ident) => {{
+        use dnc_core::failure::Invalid;
+        use dnc_proto::v1::$module::Part;
+        use futures::StreamExt;
+        use $crate::upload::{UploadError, receive};
+        let first = $parts.message().await.map_err(|_| UploadError::Interrupted)?;
+        let Some(Part::Header(header)) = first.and_then(|first| first.part) else {
+            return Err(Invalid::new("header", "must be the first message").into());
+        };
+        let chunks = $parts.map(|part| match part.map_err(|_| UploadError::Interrupted)?.part {
+            Some(Part::Chunk(chunk)) => Ok(chunk.into()),
+            Some(Part::Header(_)) | None => Err(Invalid::new("part", "must be a chunk after the header").into()),
+        });
+        let file = receive($call, &header.file_name, header.default_country, chunks).await?;
+        (header, file)
+    }};
+}

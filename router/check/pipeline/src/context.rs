@@ -1,0 +1,269 @@
+//! The context of a check, and the checks that an adapter can make with it.
+
+use std::sync::Arc;
+
+use dnc_core::failure::{Invalid, MAX_ID_BYTES};
+use dnc_core::number::{NumberError, PhoneNumber};
+use dnc_core::policy::{Address, CallOptions};
+use dnc_core::verdict::CallScope;
+use dnc_proto::v1;
+use dnc_read::answer::Answer;
+use dnc_read::route::Judgements;
+use jiff::Timestamp;
+use tokio::time::Instant;
+
+use crate::admission::{Overloaded, count_rejection};
+use crate::evaluate::{Evaluation, Lookup, evaluate};
+use crate::{Api, AuditIds, CheckKind, Rejection, Session, Stages, Ticket, batch, telemetry};
+
+/// The memory for one number of a bulk check with its result and evidence, and for one of a packed check.
+const RESULT_BYTES: usize = 1_024;
+pub(crate) const PACKED_RESULT_BYTES: usize = 64;
+
+/// What a client says about its call. Every field may be empty.
+#[derive(Clone, Debug, Default)]
+pub struct CallDetails {
+    /// The client's id of the call.
+    pub call_id: String,
+    /// The agent or system that checks.
+    pub checked_by: String,
+    /// The brand. Without one, opt-outs for any brand apply.
+    pub brand: String,
+    /// The campaign. Without one, opt-outs for any campaign apply.
+    pub campaign: String,
+    /// The channel, purpose and technology of the call, and the called party's address.
+    pub options: Option<v1::CallOptions>,
+    /// The calls will be made later, as after a scrub, so calling hours block no number.
+    pub call_later: bool,
+    /// Evaluates calling hours even if that policy is off, and adds the weekly window.
+    pub with_hours: bool,
+}
+
+/// Who checks, for which tenant, brand and campaign, and under which ids.
+#[derive(Clone)]
+pub struct RequestContext {
+    pub(crate) ticket: Ticket,
+    pub(crate) scope: CallScope,
+    pub(crate) options: CallOptions,
+    pub(crate) call_later: bool,
+    pub(crate) with_hours: bool,
+    call_id: String,
+    checked_by: String,
+}
+
+/// The results for numbers that were checked together.
+#[derive(Clone, Debug)]
+pub struct BulkResult {
+    /// The catalog revision of all results.
+    pub revision: u64,
+    /// The time of the check.
+    pub checked_at: Timestamp,
+    /// One for each input, in order.
+    pub items: Vec<Result<Answer, NumberError>>,
+}
+
+/// The same in a few bytes per number.
+#[derive(Clone, Debug)]
+pub struct PackedResult {
+    /// The catalog revision of all results.
+    pub revision: u64,
+    /// The time of the check.
+    pub checked_at: Timestamp,
+    /// One for each valid number, in order.
+    pub judgements: Judgements,
+    /// The invalid numbers, with their positions, in ascending order.
+    pub errors: Vec<(usize, NumberError)>,
+}
+
+// === impl Ticket ===
+
+impl Ticket {
+    /// The context for checks of this request. Fails if the tenant is unknown or a field is invalid.
+    pub fn context(&self, call: CallDetails) -> Result<RequestContext, Rejection> {
+        let (tenant, CallDetails { call_id, checked_by, brand, campaign, options, call_later, with_hours }) =
+            (self.tenant()?, call);
+        for (field, text) in
+            [("brand", &brand), ("campaign", &campaign), ("call_id", &call_id), ("checked_by", &checked_by)]
+        {
+            Invalid::limit(field, text, MAX_ID_BYTES)?;
+        }
+        let given = |text: String| (!text.is_empty()).then_some(text);
+        let scope = CallScope { tenant, brand: given(brand), campaign: given(campaign) };
+        let options = options.as_ref().map(dnc_read::policy::options).transpose()?.unwrap_or_default();
+        Ok(RequestContext { ticket: self.clone(), scope, options, call_later, with_hours, call_id, checked_by })
+    }
+}
+
+// === impl RequestContext ===
+
+impl RequestContext {
+    /// The client's id of the call; may be empty.
+    pub fn call_id(&self) -> &str {
+        &self.call_id
+    }
+
+    /// Whether the client requested each number's calling hours.
+    pub fn with_hours(&self) -> bool {
+        self.with_hours
+    }
+
+    /// The name of the request's tenant.
+    pub fn tenant_name(&self) -> &str {
+        self.ticket.tenant_name().and_then(|(name, _)| name.to_str().ok()).unwrap_or_default()
+    }
+
+    /// The ids that go into the audit record.
+    pub fn audit_ids(&self) -> AuditIds<'_> {
+        let key = self.ticket.session().map_or("", |session| session.name());
+        AuditIds { key, call_id: &self.call_id, checked_by: &self.checked_by }
+    }
+
+    /// Checks one number. Concurrent single checks from all APIs and connections share their lookups.
+    pub async fn check(&self, number: PhoneNumber) -> Result<Answer, Rejection> {
+        self.confirmed(batch::single::check(self, number).await)
+    }
+
+    /// Checks many numbers against one catalog revision. `field` names them in the error if there are none or too many.
+    pub async fn check_bulk<'a>(
+        &self,
+        field: &'static str,
+        texts: impl ExactSizeIterator<Item = &'a str>,
+    ) -> Result<BulkResult, Rejection> {
+        self.charge_bulk(field, texts.len(), RESULT_BYTES)?;
+        self.check_many(CheckKind::Bulk, texts.map(PhoneNumber::parse).collect(), &[], &[]).await
+    }
+
+    /// The same for numbers that are given as integers, without an allocation per number.
+    pub async fn check_packed(&self, field: &'static str, digits: &[u64]) -> Result<PackedResult, Rejection> {
+        self.charge_bulk(field, digits.len(), PACKED_RESULT_BYTES)?;
+        self.check_digits(digits, false).await
+    }
+
+    /// Checks the next batch of a lead file, without calling hours. A scrub over its rate limit is slowed down instead of rejected.
+    pub async fn check_scrubbed(&self, digits: &[u64]) -> Result<PackedResult, Rejection> {
+        self.throttle(digits.len()).await;
+        self.check_digits(digits, true).await
+    }
+
+    async fn check_digits(&self, digits: &[u64], is_scrub: bool) -> Result<PackedResult, Rejection> {
+        let (mut numbers, mut errors) = (Vec::with_capacity(digits.len()), Vec::new());
+        for (at, digits) in digits.iter().enumerate() {
+            match PhoneNumber::asked(*digits) {
+                Ok(number) => numbers.push(number),
+                Err(error) => errors.push((at, error)),
+            }
+        }
+        let Evaluation { revision, checked_at, judgements } =
+            if !is_scrub && errors.is_empty() && batch::packed::takes(self, numbers.len()) {
+                batch::packed::check(self, numbers).await?
+            } else {
+                let invalid: Vec<NumberError> = errors.iter().map(|(_, error)| *error).collect();
+                let call_later = is_scrub || self.call_later;
+                let lookup = Lookup { invalid: &invalid, call_later, ..self.lookup(CheckKind::Packed, &numbers) };
+                self.evaluate_in_turn(lookup, PACKED_RESULT_BYTES).await?
+            };
+        self.confirmed(PackedResult { revision, checked_at, judgements, errors })
+    }
+
+    /// Checks the next numbers of a stream. A stream over its rate limit is slowed down instead of rejected.
+    ///
+    /// `ids` and `addresses` have one entry for each valid number, or none if this context's apply to all.
+    pub async fn check_streamed(
+        &self,
+        numbers: Vec<Result<PhoneNumber, NumberError>>,
+        ids: &[AuditIds<'_>],
+        addresses: &[Address],
+    ) -> Result<BulkResult, Rejection> {
+        self.throttle(numbers.len()).await;
+        self.check_many(CheckKind::Stream, numbers, ids, addresses).await
+    }
+
+    /// Charges numbers to the rate limit, and waits until it allows them.
+    async fn throttle(&self, numbers: usize) {
+        let wait = self.ticket.session().map(|session| session.spend(numbers));
+        if let Some(wait) = wait.filter(|wait| !wait.is_zero()) {
+            tokio::time::sleep(wait).await;
+        }
+    }
+
+    pub(crate) fn stages(&self) -> &Arc<Stages> {
+        &self.ticket.0.stages
+    }
+
+    /// A lookup for one request, which starts now.
+    pub(crate) fn lookup<'a>(&self, kind: CheckKind, numbers: &'a [PhoneNumber]) -> Lookup<'a> {
+        let deadline = Instant::now() + self.ticket.0.budget;
+        Lookup {
+            kind,
+            numbers,
+            invalid: &[],
+            ids: &[],
+            addresses: &[],
+            call_later: self.call_later,
+            requests: 1,
+            deadline,
+            retry_at: None,
+        }
+    }
+
+    /// Withholds a result if the key is no longer valid. After a lookup, the router knows every acknowledged revocation.
+    pub(crate) fn confirmed<T>(&self, result: T) -> Result<T, Rejection> {
+        self.ticket.session().map_or(Ok(()), Session::recheck)?;
+        Ok(result)
+    }
+
+    async fn check_many(
+        &self,
+        kind: CheckKind,
+        numbers: Vec<Result<PhoneNumber, NumberError>>,
+        ids: &[AuditIds<'_>],
+        addresses: &[Address],
+    ) -> Result<BulkResult, Rejection> {
+        let valid: Vec<PhoneNumber> = numbers.iter().flatten().copied().collect();
+        let invalid: Vec<NumberError> = numbers.iter().filter_map(|number| number.err()).collect();
+        let lookup = Lookup { invalid: &invalid, ids, addresses, ..self.lookup(kind, &valid) };
+        let evaluation = self.evaluate_in_turn(lookup, RESULT_BYTES).await?;
+        let mut positions = 0..;
+        let mut answer = |number| evaluation.answer(positions.next().unwrap_or_default(), number);
+        let items = numbers.into_iter().map(|number| number.map(&mut answer)).collect();
+        self.confirmed(BulkResult { revision: evaluation.revision, checked_at: evaluation.checked_at, items })
+    }
+
+    /// Evaluates many numbers when it is the tenant's turn. A stream waits for that; a request is rejected after half of its time.
+    pub(crate) async fn evaluate_in_turn(
+        &self,
+        mut lookup: Lookup<'_>,
+        result_bytes: usize,
+    ) -> Result<Evaluation, Overloaded> {
+        let Some(turns) = self.ticket.turns() else { return Ok(evaluate(self, lookup).await) };
+        let (turn, budget) = (turns.bulk(lookup.numbers.len() * result_bytes), self.ticket.0.budget);
+        let turn = if lookup.kind == CheckKind::Stream {
+            let turn = turn.await;
+            lookup.deadline = Instant::now() + budget;
+            turn
+        } else {
+            let turn = tokio::time::timeout(budget / 2, turn).await.inspect_err(|_| count_rejection("share"));
+            turn.map_err(|_| Overloaded::Tenant("bulk checks in progress", budget / 2))?
+        };
+        Ok(turn.run(Box::pin(evaluate(self, lookup))).await)
+    }
+
+    /// Validates the size of a bulk check and charges it to the memory and rate limits. Its first number was charged at admission.
+    fn charge_bulk(&self, field: &'static str, count: usize, result_bytes: usize) -> Result<(), Rejection> {
+        let limits = &self.stages().limits;
+        let max = if self.ticket.0.api == Api::Rest { limits.max_bulk_rest } else { limits.max_bulk_grpc };
+        if !(1..=max).contains(&count) {
+            return Err(Invalid::new(
+                field,
+                format!("a bulk check must have 1 to {max} numbers, but this one has {count}"),
+            )
+            .into());
+        }
+        self.ticket.reserve_memory(count * result_bytes)?;
+        telemetry::bulk(count);
+        if let Some(session) = self.ticket.session() {
+            session.spend(count - 1);
+        }
+        Ok(())
+    }
+}

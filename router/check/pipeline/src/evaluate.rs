@@ -1,0 +1,249 @@
+//! The stages that every number passes: lookup and verdict, policies, audit log, events and counters.
+
+use std::sync::Arc;
+
+use dnc_core::audit::Recording;
+use dnc_core::counts::Counts;
+use dnc_core::log_key::LogKey;
+use dnc_core::number::{NumberError, PhoneNumber};
+use dnc_core::policy::Address;
+use dnc_core::privacy::{log_key, masked};
+use dnc_core::verdict::{Cause, Judgement, Verdict};
+use dnc_meta_client::{CatalogSnapshot, heavy_steps};
+use dnc_read::answer::Answer;
+use dnc_read::route::{CheckResults, Judgements};
+use jiff::Timestamp;
+use tokio::time::Instant;
+use tracing::{Instrument, Level, Span, debug};
+
+use crate::telemetry::Tally;
+use crate::{AuditIds, RequestContext, policy, recording};
+
+/// The log target of checks. Operators have it in `DNC_LOG`, so it does not follow this module's path.
+const TARGET: &str = "dnc_router::api::checks";
+/// From this many numbers, a lookup with regular expressions runs off the threads that serve other tenants.
+const HEAVY_NUMBERS: usize = 8;
+
+/// How numbers are checked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum CheckKind {
+    /// One number per request, including the gate.
+    Single,
+    /// Many numbers in one request.
+    Bulk,
+    /// The same in the packed encoding.
+    Packed,
+    /// A stream.
+    Stream,
+}
+
+/// Numbers that are looked up together, for one tenant, brand and campaign.
+#[derive(Clone, Copy)]
+pub(crate) struct Lookup<'a> {
+    pub kind: CheckKind,
+    pub numbers: &'a [PhoneNumber],
+    /// The inputs of the same request that are not phone numbers.
+    pub invalid: &'a [NumberError],
+    /// One for each number, or none if the context's ids apply to all.
+    pub ids: &'a [AuditIds<'a>],
+    /// One for each number, or none if the context's address applies to all.
+    pub addresses: &'a [Address],
+    /// The calls will be made later, so calling hours do not apply.
+    pub call_later: bool,
+    /// The bulk requests that share the lookup. Single checks count as one request each.
+    pub requests: u64,
+    pub deadline: Instant,
+    /// If set, the lookup ends at this time. Numbers that are still unavailable will be retried, and are not recorded or counted yet.
+    pub retry_at: Option<Instant>,
+}
+
+/// The result of a [`Lookup`].
+pub(crate) struct Evaluation {
+    pub revision: u64,
+    pub checked_at: Timestamp,
+    /// Exactly one for each number.
+    pub judgements: Judgements,
+}
+
+/// Whether checks get spans: with tracing on, or at log level `debug`.
+pub(crate) fn is_traced() -> bool {
+    tracing::span_enabled!(target: TARGET, Level::DEBUG)
+}
+
+/// Takes numbers through all stages. Never fails: a number without a result is UNKNOWN.
+pub(crate) async fn evaluate(context: &RequestContext, lookup: Lookup<'_>) -> Evaluation {
+    let (started, known) = (Instant::now(), context.stages().cluster.known());
+    let key = log_key(&known.catalog);
+    let span = span(context, lookup.kind, key);
+    let mut checked = look_up(context, &lookup, &known).instrument(span.clone()).await;
+    // One time for both, so that `checked_at` is within the window that the result reports.
+    let checked_at = dnc_clock::timestamp();
+    policy::apply(context, &lookup, &mut checked, checked_at, known.catalog.audit.log.is_some());
+    let evaluation = record(context, &lookup, &known, checked, (started, checked_at)).await;
+    publish(context, &lookup, &known, &evaluation);
+    count(context, &lookup, &evaluation.judgements, started);
+    if let Some(key) = key.filter(|_| tracing::enabled!(target: TARGET, Level::DEBUG)) {
+        span.in_scope(|| log(&lookup, &evaluation, key));
+    }
+    evaluation
+}
+
+/// Ids can contain phone numbers, so they are masked. The level is `debug` because writing the fields costs more than most checks.
+fn span(context: &RequestContext, kind: CheckKind, key: Option<LogKey>) -> Span {
+    tracing::debug_span!(
+        target: TARGET,
+        "check",
+        kind = kind.as_str(),
+        api = context.ticket.0.api.as_str(),
+        request_id = &*masked(context.ticket.request_id(), key),
+        call_id = &*masked(context.call_id(), key),
+        checked_by = &*masked(context.audit_ids().checked_by, key),
+    )
+}
+
+async fn look_up(context: &RequestContext, lookup: &Lookup<'_>, known: &CatalogSnapshot) -> CheckResults {
+    if lookup.numbers.is_empty() {
+        return CheckResults { view: Arc::clone(&known.view), judgements: Judgements::default() };
+    }
+    let request_id = masked(context.ticket.request_id(), log_key(&known.catalog));
+    let until = lookup.retry_at.unwrap_or(lookup.deadline);
+    let checking = context.stages().cluster.check(lookup.numbers, &context.scope, &request_id, until);
+    // A tenant's regular expressions can take hundreds of microseconds for each number.
+    let is_heavy = lookup.numbers.len() >= HEAVY_NUMBERS
+        && known.catalog.tenants.len() > 1
+        && known.view.rules.has_regexes(context.scope.tenant);
+    let mut checked =
+        if is_heavy { Box::pin(context.ticket.take_turns(heavy_steps(checking))).await } else { checking.await };
+    if checked.judgements.len() != lookup.numbers.len() {
+        checked.judgements = Judgements::all(Judgement::unavailable(), lookup.numbers.len());
+    }
+    checked
+}
+
+/// Writes the audit record. A strict tenant gets UNKNOWN unless the record is replicated by the deadline.
+async fn record(
+    context: &RequestContext,
+    lookup: &Lookup<'_>,
+    known: &CatalogSnapshot,
+    checked: CheckResults,
+    (started, checked_at): (Instant, Timestamp),
+) -> Evaluation {
+    let CheckResults { view, mut judgements } = checked;
+    // By the view that gave the verdict: once a switch to strict is acknowledged, no router misses it.
+    let how = view.tenant(context.scope.tenant).map_or(Recording::Off, |tenant| tenant.audit.recording);
+    let recorder = Some(&*context.stages().outputs.audit).filter(|_| known.catalog.audit.log.is_some());
+    if !lookup.numbers.is_empty() && (recorder.is_some() || how == Recording::Strict) {
+        let own_ids = [context.audit_ids()];
+        let record = crate::CheckRecord {
+            asker: &context.scope,
+            asked: if lookup.ids.is_empty() { &own_ids } else { lookup.ids },
+            api: context.ticket.0.api.as_str(),
+            numbers: lookup.numbers,
+            judgements: &judgements,
+            call_later: lookup.call_later,
+            asks_again: lookup.retry_at.is_some(),
+            revision: view.revision,
+            at_ms: checked_at.as_millisecond().unsigned_abs(),
+            micros: u32::try_from(started.elapsed().as_micros()).unwrap_or(u32::MAX),
+        };
+        if let Some(instead) = recording::record(recorder, how, record, lookup.deadline).await {
+            judgements = instead;
+        }
+    }
+    Evaluation { revision: view.revision, checked_at, judgements }
+}
+
+/// Sends check events to subscribers, if there are any.
+fn publish(context: &RequestContext, lookup: &Lookup<'_>, known: &CatalogSnapshot, evaluation: &Evaluation) {
+    let sink = &context.stages().outputs.events;
+    if !sink.wants_checks() || lookup.numbers.is_empty() {
+        return;
+    }
+    let call_id = |at: usize| lookup.ids.get(at).map_or(context.call_id(), |ids| ids.call_id);
+    let event = |at| Some((lookup.numbers[at], evaluation.judgements.get(at)?.judgement(), call_id(at)));
+    let events = (0..lookup.numbers.len()).filter_map(event);
+    let mut events = events.filter(|(_, judgement, _)| Lookup::is_final(lookup.retry_at, judgement.verdict));
+    let count = if lookup.retry_at.is_none() { lookup.numbers.len() } else { events.clone().count() };
+    let at_ms = evaluation.checked_at.as_millisecond().unsigned_abs();
+    sink.publish_checks(context.scope.tenant, count, &mut events, at_ms, &known.catalog);
+}
+
+/// Updates the metrics and the counters for reports.
+fn count(context: &RequestContext, lookup: &Lookup<'_>, judgements: &Judgements, started: Instant) {
+    let took = started.elapsed();
+    let mut numbers = vec![0; judgements.distinct().len()];
+    judgements.places().for_each(|place| numbers[place] += 1);
+    let (mut tally, mut counts) = (Tally::default(), Counts::default());
+    for (shared, numbers) in judgements.distinct().iter().zip(numbers) {
+        if numbers > 0 && Lookup::is_final(lookup.retry_at, shared.verdict()) {
+            tally.add(Some(shared.verdict()), numbers);
+            counts.judged(shared.judgement(), numbers);
+        }
+    }
+    counts.errors = lookup.invalid.len() as u64;
+    counts.requests = if lookup.kind == CheckKind::Single { counts.checks } else { lookup.requests };
+    counts.micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX).saturating_mul(counts.requests);
+    tally.add(None, counts.errors);
+    tally.count(context.ticket.0.api, took, counts.requests);
+    context.stages().outputs.counters.add(context.scope.tenant, &counts);
+}
+
+/// Logs each result. Numbers appear only as their HMAC.
+fn log(lookup: &Lookup<'_>, evaluation: &Evaluation, key: LogKey) {
+    for (at, number) in lookup.numbers.iter().enumerate() {
+        let verdict = evaluation.answer(at, *number).verdict();
+        debug!(target: TARGET, number = key.of(*number), %verdict, revision = evaluation.revision, "checked");
+    }
+    for error in lookup.invalid {
+        debug!(target: TARGET, %error, "invalid phone number");
+    }
+}
+
+// === impl CheckKind ===
+
+impl CheckKind {
+    /// The name in spans.
+    fn as_str(self) -> &'static str {
+        match self {
+            Self::Single => "one",
+            Self::Bulk => "bulk",
+            Self::Packed => "packed",
+            Self::Stream => "stream",
+        }
+    }
+}
+
+// === impl Lookup ===
+
+impl Lookup<'_> {
+    /// Whether a verdict goes to the client, as opposed to being retried.
+    pub fn is_final(retry_at: Option<Instant>, verdict: Verdict) -> bool {
+        retry_at.is_none() || verdict != Verdict::Unknown(Cause::Unavailable)
+    }
+}
+
+// === impl Evaluation ===
+
+impl Evaluation {
+    /// UNKNOWN for this many numbers.
+    pub fn unavailable(context: &RequestContext, numbers: usize) -> Self {
+        Self {
+            revision: context.stages().cluster.known().view.revision,
+            checked_at: dnc_clock::timestamp(),
+            judgements: Judgements::all(Judgement::unavailable(), numbers),
+        }
+    }
+
+    /// The result for the number at a position of the lookup.
+    #[inline]
+    pub fn answer(&self, at: usize, number: PhoneNumber) -> Answer {
+        let judged = Arc::clone(self.judgements.get(at).expect("each number has a judgement"));
+        Answer {
+            number,
+            judged,
+            revision: self.revision,
+            checked_at: self.checked_at,
+            policy: self.judgements.policy(at),
+        }
+    }
+}

@@ -1,0 +1,129 @@
+//! The check pipeline: the only path from an API to a verdict.
+//!
+//! ```text
+//! Pipeline::admit    authentication, rate limits, admission          -> Ticket
+//! Ticket::context    tenant, brand, campaign, ids, deadline          -> RequestContext
+//! RequestContext     batching -> lookup -> verdict -> policies -> audit log, events, counters
+//! ```
+//!
+//! An API is an adapter: it parses its wire format, calls these three steps, and encodes the result. It cannot check a number without
+//! a [`Ticket`], so every API has the same keys, limits, policies and audit records. Requests other than checks take the first step too.
+//!
+//! Start at [`Pipeline::admit`], then read [`RequestContext`].
+
+mod admission;
+mod authentication;
+mod batch;
+mod context;
+mod evaluate;
+mod gate;
+mod outputs;
+mod packed;
+mod policy;
+mod recording;
+mod request;
+pub mod telemetry;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
+#[cfg(test)]
+mod tests;
+mod ticket;
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use dnc_cluster::SharedCluster;
+use dnc_core::access::ApiKey;
+
+use self::admission::{Admission, Connections};
+pub use self::admission::{ConnectionSlot, Overloaded};
+use self::authentication::Authentication;
+pub use self::authentication::{AuthError, Mode, Peer, Session, TenantLimit, bearer, jwt, required};
+use self::batch::Batcher;
+pub use self::context::{BulkResult, CallDetails, PackedResult, RequestContext};
+use self::evaluate::CheckKind;
+pub use self::gate::GateDecision;
+pub use self::outputs::{AuditIds, AuditSink, CheckEvents, CheckRecord, EventSink, Outputs, Receipt};
+pub use self::packed::packed_response;
+use self::policy::PolicyCache;
+pub use self::request::{Api, Rejection, RequestHead, TenantError, TooLarge, request_id};
+pub use self::ticket::{Ticket, budget, memory_cost};
+
+/// The pipeline of one router. Clones share it.
+#[derive(Clone)]
+pub struct Pipeline(Arc<Stages>);
+
+/// Limits, from the router's settings.
+#[derive(Clone, Debug)]
+pub struct Limits {
+    /// The time for a check, unless the client asks for less.
+    pub deadline: Duration,
+    /// Concurrent requests, over all APIs.
+    pub max_in_flight: usize,
+    /// Bytes of memory for all requests in progress.
+    pub max_request_memory: usize,
+    /// Open connections, over all APIs.
+    pub max_connections: usize,
+    /// Numbers in one bulk check over gRPC.
+    pub max_bulk_grpc: usize,
+    /// Numbers in one bulk check over REST.
+    pub max_bulk_rest: usize,
+}
+
+/// How clients are authenticated.
+#[derive(Default)]
+pub struct AuthSettings {
+    /// Whether a key is required.
+    pub mode: Mode,
+    /// A cluster admin's key that is valid without the catalog.
+    pub admin_key: Option<ApiKey>,
+    /// The JWT verifier, if tokens are accepted.
+    pub tokens: Option<jwt::Tokens>,
+    /// Rate limits by tenant.
+    pub tenant_limits: Vec<TenantLimit>,
+}
+
+struct Stages {
+    cluster: SharedCluster,
+    limits: Limits,
+    authentication: Authentication,
+    admission: Admission,
+    connections: Arc<Connections>,
+    batcher: Batcher,
+    policies: PolicyCache,
+    outputs: Outputs,
+}
+
+// === impl Pipeline ===
+
+impl Pipeline {
+    /// A pipeline over a cluster.
+    pub fn new(cluster: SharedCluster, limits: Limits, auth: AuthSettings, outputs: Outputs) -> Self {
+        Self(Arc::new(Stages {
+            connections: Connections::new(limits.max_connections, auth.mode == Mode::Required),
+            authentication: Authentication::new(auth, cluster.clone()),
+            admission: Admission::new(&limits),
+            batcher: Batcher::default(),
+            cluster,
+            limits,
+            policies: PolicyCache::default(),
+            outputs,
+        }))
+    }
+
+    /// Authenticates a request, charges it to its rate limits, and reserves an admission slot for it.
+    pub fn admit(&self, head: RequestHead<'_>) -> Result<Ticket, Rejection> {
+        Ticket::issue(&self.0, head)
+    }
+
+    /// The audit log that this pipeline writes to.
+    pub fn audit(&self) -> &Arc<dyn AuditSink> {
+        &self.0.outputs.audit
+    }
+
+    /// Reserves a slot for a connection, unless the router has its maximum.
+    pub fn admit_connection(&self, address: Option<SocketAddr>) -> Option<ConnectionSlot> {
+        self.0.connections.admit(address, &self.0.cluster.known().catalog)
+    }
+}

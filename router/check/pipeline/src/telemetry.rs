@@ -1,0 +1,106 @@
+//! The pipeline's metrics. Labels have few values: never a number, a client or an id.
+
+use std::time::Duration;
+
+use dnc_core::verdict::{Cause, Verdict};
+use metrics::{counter, histogram};
+
+use crate::Api;
+
+/// Checks by what came of them, to be counted at once.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Tally {
+    clear: u64,
+    listed: u64,
+    not_covered: u64,
+    stale: u64,
+    unavailable: u64,
+    restored: u64,
+    outside_hours: u64,
+    no_consent: u64,
+    invalid: u64,
+}
+
+// === impl Tally ===
+
+impl Tally {
+    /// So many more checks with this verdict; none if the numbers were not any.
+    pub fn add(&mut self, verdict: Option<Verdict>, numbers: u64) {
+        *match verdict {
+            Some(Verdict::Clear) => &mut self.clear,
+            Some(Verdict::Listed) => &mut self.listed,
+            Some(Verdict::Unknown(Cause::NotCovered)) => &mut self.not_covered,
+            Some(Verdict::Unknown(Cause::Stale)) => &mut self.stale,
+            Some(Verdict::Unknown(Cause::Unavailable)) => &mut self.unavailable,
+            Some(Verdict::Unknown(Cause::Restored)) => &mut self.restored,
+            Some(Verdict::Unknown(Cause::OutsideHours)) => &mut self.outside_hours,
+            Some(Verdict::Unknown(Cause::NoConsent)) => &mut self.no_consent,
+            None => &mut self.invalid,
+        } += numbers;
+    }
+
+    /// The counts with their words in metrics.
+    fn by_verdict(&self) -> [(&'static str, u64); 9] {
+        [
+            ("clear", self.clear),
+            ("listed", self.listed),
+            ("unknown_not_covered", self.not_covered),
+            ("unknown_stale", self.stale),
+            ("unknown_unavailable", self.unavailable),
+            ("unknown_restored", self.restored),
+            // Not `unknown_`: the lists were checked, and nothing is wrong with the cluster.
+            ("outside_hours", self.outside_hours),
+            ("no_consent", self.no_consent),
+            ("invalid", self.invalid),
+        ]
+    }
+
+    /// Counts them, and how long each of their requests took.
+    pub fn count(self, api: Api, took: Duration, requests: u64) {
+        let api = api.as_str();
+        for (verdict, count) in self.by_verdict() {
+            if count > 0 {
+                counter!("dnc_checks_total", "verdict" => verdict, "api" => api).increment(count);
+            }
+        }
+        histogram!("dnc_check_duration_seconds", "api" => api)
+            .record_many(took.as_secs_f64(), usize::try_from(requests).unwrap_or(usize::MAX));
+    }
+}
+
+/// What has become of a call at the gate.
+pub(crate) fn gate(passage: &'static str) {
+    metrics::counter!("dnc_gate_calls_total", "passage" => passage).increment(1);
+}
+
+/// A bulk of this many numbers arrived.
+pub(crate) fn bulk(size: usize) {
+    // Sizes are far below 2^53, so the conversion is exact.
+    histogram!("dnc_bulk_size").record(size as f64);
+}
+
+/// A call without a key that may do what it asks for; answered all the same unless that `is_enforced`.
+pub(crate) fn unauthorized(why: &'static str, is_enforced: bool) {
+    let outcome = if is_enforced { "refused" } else { "observed" };
+    counter!("dnc_unauthorized_calls_total", "why" => why, "outcome" => outcome).increment(1);
+}
+
+/// Counters that alerts look at begin at nothing: of one that begins with its first event, no growth would be seen.
+pub fn initialize() {
+    [Api::Grpc, Api::Stream, Api::Rest].into_iter().for_each(initialize_api);
+    for what in ["request", "share", "memory", "connection", "anonymous"] {
+        counter!("dnc_router_refused_total", "what" => what).absolute(0);
+    }
+}
+
+/// The same for the checks of one API.
+pub fn initialize_api(api: Api) {
+    for (verdict, _) in Tally::default().by_verdict() {
+        counter!("dnc_checks_total", "verdict" => verdict, "api" => api.as_str()).increment(0);
+    }
+}
+
+/// Counts this router's audit records by outcome: `replicated`, `dropped` or `unconfirmed`.
+pub fn audit_records(outcome: &'static str, count: u64) {
+    counter!("dnc_audit_records_total", "outcome" => outcome).increment(count);
+}

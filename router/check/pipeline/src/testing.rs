@@ -1,0 +1,60 @@
+//! A pipeline without the audit and event services, for tests.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use dnc_core::audit::Actor;
+use dnc_core::catalog::Catalog;
+use dnc_core::feed::Violation;
+use dnc_core::ids::TenantId;
+use dnc_core::number::PhoneNumber;
+use dnc_proof::facts::Outcome;
+use futures::future::BoxFuture;
+use tokio::time::Instant;
+
+use crate::{AuditSink, CheckEvents, CheckRecord, EventSink, Limits, Outputs, Receipt};
+
+/// Limits of a typical router.
+pub fn limits() -> Limits {
+    Limits {
+        deadline: Duration::from_secs(1),
+        max_in_flight: 4_096,
+        max_request_memory: 384 << 20,
+        max_connections: 10_000,
+        max_bulk_grpc: 10_000,
+        max_bulk_rest: 1_000,
+    }
+}
+
+/// Outputs that keep only the counters.
+pub fn outputs() -> Outputs {
+    Outputs { audit: Arc::new(NullSink), events: Arc::new(NullSink), counters: Default::default() }
+}
+
+struct NullSink;
+
+impl AuditSink for NullSink {
+    fn is_ready(&self) -> bool {
+        true
+    }
+
+    fn record_checks(&self, _: &CheckRecord<'_>) -> Receipt {
+        Receipt(None)
+    }
+
+    fn is_replicated(&self, _: Receipt, _: Instant) -> BoxFuture<'_, bool> {
+        Box::pin(async { false })
+    }
+
+    fn note(&self, _: Option<TenantId>, _: &Actor, _: Option<PhoneNumber>, _: &Outcome) {}
+}
+
+impl EventSink for NullSink {
+    fn wants_checks(&self) -> bool {
+        false
+    }
+
+    fn publish_checks(&self, _: TenantId, _: usize, _: CheckEvents<'_, '_>, _: u64, _: &Catalog) {}
+
+    fn publish_violation(&self, _: Violation) {}
+}

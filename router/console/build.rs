@@ -1,0 +1,29 @@
+//! Lists the files of the console, so that the binary holds whatever is in its folder.
+
+use std::error::Error;
+use std::fmt::Write;
+use std::path::Path;
+use std::{env, fs};
+
+fn main() -> Result<(), Box<dyn Error>> {
+    println!("cargo::rerun-if-changed=assets");
+    let root = Path::new(&env::var("CARGO_MANIFEST_DIR")?).join("assets");
+    let (mut folders, mut names) = (vec![root.clone()], Vec::new());
+    while let Some(folder) = folders.pop() {
+        for entry in fs::read_dir(folder)? {
+            let path = entry?.path();
+            if path.is_dir() {
+                folders.push(path);
+            } else {
+                names.push(path.strip_prefix(&root)?.display().to_string());
+            }
+        }
+    }
+    names.sort();
+    let mut list = String::new();
+    for name in names {
+        let path = format!("/assets/{name}");
+        writeln!(list, r#"({name:?}, include_bytes!(concat!(env!("CARGO_MANIFEST_DIR"), {path:?}))),"#)?;
+    }
+    Ok(fs::write(Path::new(&env::var("OUT_DIR")?).join("console.rs"), format!("&[{list}]"))?)
+}

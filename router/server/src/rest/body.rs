@@ -1,0 +1,93 @@
+//! Reads a REST request's body within its limits on size, time and memory, before it is parsed.
+
+use std::time::Duration;
+
+use axum::body::{Body, BodyDataStream, HttpBody};
+use dnc_api::Settings;
+use dnc_api::rest::Problem;
+use dnc_pipeline::{Rejection, Ticket, memory_cost};
+use dnc_proto::endpoint::{Endpoint, Weight};
+use dnc_proto::shape::ItemCount;
+use futures::TryStreamExt;
+
+/// The largest body of a bulk write.
+const MAX_BULK_BYTES: usize = 16 << 20;
+/// The time for receiving a body.
+const READ: Duration = Duration::from_secs(20);
+/// How long the rest of a refused body is read.
+const LINGER: Duration = Duration::from_secs(2);
+
+/// The body in memory. A file upload stays a stream, and has limits of its own.
+#[expect(clippy::result_large_err, reason = "a Problem is returned once per request")]
+pub async fn receive(body: Body, endpoint: &Endpoint, ticket: &Ticket, settings: &Settings) -> Result<Body, Problem> {
+    if endpoint.is_upload || endpoint.path.is_empty() || body.is_end_stream() {
+        return Ok(body);
+    }
+    let max = if endpoint.weight == Weight::Heavy { MAX_BULK_BYTES } else { settings.max_body_bytes };
+    let admit = |bytes: usize, items: ItemCount| match bytes {
+        _ if bytes > max => Err(Problem::too_large(max)),
+        _ => ticket.reserve_memory(memory_cost(bytes, items)).map_err(|why| match why {
+            Rejection::TooLarge(why) => Problem::too_many_items(why),
+            why => Problem::of(&why),
+        }),
+    };
+    let declared = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
+    let mut chunks = body.into_data_stream();
+    let read = async {
+        admit(declared, ItemCount::default())?;
+        let mut bytes = Vec::with_capacity(declared);
+        while let Some(chunk) =
+            chunks.try_next().await.map_err(|_| Problem::malformed("failed to read the request body"))?
+        {
+            admit(bytes.len() + chunk.len(), ItemCount::default())?;
+            bytes.extend_from_slice(&chunk);
+        }
+        Ok(bytes)
+    };
+    match tokio::time::timeout(READ, read).await.map_err(|_| Problem::too_slow())? {
+        Ok(bytes) => admit(bytes.len(), count_items(&bytes)).map(|()| Body::from(bytes)),
+        Err(problem) => {
+            if declared <= MAX_BULK_BYTES {
+                _ = tokio::time::timeout(LINGER, discard(chunks)).await;
+            }
+            Err(problem)
+        }
+    }
+}
+
+/// Reads the rest of a refused body. A client that is still sending would otherwise get a broken pipe instead of the response.
+async fn discard(mut chunks: BodyDataStream) {
+    let mut bytes = 0;
+    while bytes <= MAX_BULK_BYTES
+        && let Ok(Some(chunk)) = chunks.try_next().await
+    {
+        bytes += chunk.len();
+    }
+}
+
+/// Counts the objects and values of a JSON text without parsing it.
+fn count_items(json: &[u8]) -> ItemCount {
+    let (mut count, mut is_in_string, mut bytes) = (ItemCount::default(), false, json.iter());
+    while let Some(byte) = bytes.next() {
+        match (byte, is_in_string) {
+            (b'"', _) => is_in_string = !is_in_string,
+            (b'\\', true) => _ = bytes.next(),
+            // serde also reads a struct from an array.
+            (b'{' | b'[', false) => count.messages += 1,
+            (b',', false) => count.values += 1,
+            _ => {}
+        }
+    }
+    count
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn punctuation_in_strings_is_not_counted() {
+        let count = count_items(br#"{"items": [{}, {"notes": "a, {b}, \"c,\\"}, []]}"#);
+        assert_eq!(count, ItemCount { messages: 5, values: 2, numbers: 0 });
+    }
+}

@@ -1,0 +1,256 @@
+//! Checks and the gate over REST.
+
+use axum::http::header::CONTENT_TYPE;
+use axum::http::{HeaderName, HeaderValue, StatusCode};
+use axum::response::{IntoResponse, Response};
+use dnc_api::Call;
+use dnc_api::rest::{Body, Params, PhonePath, PhoneText, Problem, TenantHeader};
+use dnc_core::number::PhoneNumber;
+use dnc_core::verdict::Verdict;
+use dnc_pipeline::{CallDetails, GateDecision, RequestContext, Ticket};
+use dnc_proto::json::CheckAnswer;
+use dnc_proto::v1;
+use dnc_read::answer::{JsonWriter, invalid_number};
+use serde::Deserialize;
+use utoipa::{IntoParams, ToSchema};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::bulk::{self, BulkShown};
+use crate::State;
+
+/// The header in which the gate returns the verdict.
+pub const VERDICT: &str = "dnc-verdict";
+
+/// Declares a request with its own fields and those that describe the call. `flatten` cannot reject unknown fields.
+macro_rules! call_request {
+    ($(#[$meta:meta])* $name:ident as $limits:ident { $($own:tt)* }) => {
+        $(#[$meta])*
+        #[serde(deny_unknown_fields)]
+        pub struct $name {
+            $($own)*
+            /// Your ID for the call. It is returned in the response and recorded in traces and the audit log.
+            #[serde(default)]
+            #[$limits(max_length = 128)]
+            call_id: String,
+            /// The person or system making the check, for traces and the audit log.
+            #[serde(default)]
+            #[$limits(max_length = 128)]
+            checked_by: String,
+            /// The brand that the call is for. If omitted, opt-outs for every brand apply.
+            #[serde(default)]
+            #[$limits(max_length = 128)]
+            brand: String,
+            /// The campaign that the call is for. If omitted, opt-outs for every campaign apply.
+            #[serde(default)]
+            #[$limits(max_length = 128)]
+            campaign: String,
+            /// `voice` or `text`. If this, `purpose` or `technology` is omitted and has no default, the strictest reading applies.
+            #[serde(default)]
+            #[$limits(pattern = "^(voice|text)?$")]
+            channel: String,
+            /// `marketing` or `informational`.
+            #[serde(default)]
+            #[$limits(pattern = "^(marketing|informational)?$")]
+            purpose: String,
+            /// `manual`, `autodialer`, `prerecorded` or `ai_voice`.
+            #[serde(default)]
+            #[$limits(pattern = "^(manual|autodialer|prerecorded|ai_voice)?$")]
+            technology: String,
+            /// The called party's state or province, such as `TX`, for calling hours.
+            #[serde(default)]
+            state: String,
+            /// The called party's US ZIP code, for calling hours.
+            #[serde(default)]
+            zip: String,
+            /// The called party's IANA time zone, such as `America/Chicago`, for calling hours.
+            #[serde(default)]
+            time_zone: String,
+        }
+
+        impl From<$name> for CallDetails {
+            fn from(request: $name) -> Self {
+                let $name { call_id, checked_by, brand, campaign, channel, purpose, technology, state, zip, time_zone, .. } = request;
+                let has_options = [&channel, &purpose, &technology, &state, &zip, &time_zone].iter().any(|text| !text.is_empty());
+                let options = has_options.then_some(v1::CallOptions { channel, purpose, technology, state, zip, time_zone });
+                Self { call_id, checked_by, brand, campaign, options, ..Self::default() }
+            }
+        }
+    };
+}
+
+call_request! {
+    /// Parameters of a check by path.
+    #[derive(Default, Deserialize, IntoParams)]
+    #[into_params(parameter_in = Query)]
+    CheckParams as param {}
+}
+
+call_request! {
+    /// A request to check one number.
+    #[derive(Deserialize, ToSchema)]
+    #[schema(as = Check)]
+    CheckBody as schema {
+        #[schema(value_type = PhoneText)]
+        phone_number: String,
+    }
+}
+
+call_request! {
+    /// A request to check many numbers.
+    #[derive(Deserialize, ToSchema)]
+    #[schema(as = BulkCheck)]
+    BulkBody as schema {
+        /// The phone numbers. An invalid number gets its own error, and the others are still checked.
+        #[schema(min_items = 1, example = json!(["+12015550100"]))]
+        phone_numbers: Vec<String>,
+        /// The calls will be made later, as after a scrub, so calling hours are not checked.
+        #[serde(default)]
+        call_later: bool,
+    }
+}
+
+/// The routes that read a body.
+pub fn routes() -> OpenApiRouter<State> {
+    OpenApiRouter::new().routes(routes!(one)).routes(routes!(many))
+}
+
+/// The routes without a body. They need no time limit besides the pipeline's deadline.
+pub fn bodiless_routes() -> OpenApiRouter<State> {
+    OpenApiRouter::new().routes(routes!(one_by_path)).routes(routes!(pass))
+}
+
+/// Checks the number in the path.
+#[utoipa::path(
+    get,
+    path = "/api/v1/dnc/check/{phone}",
+    operation_id = "check_by_path",
+    tag = "check",
+    params(("phone" = PhoneText, Path, description = "The phone number."), CheckParams, TenantHeader),
+    responses((status = 200, description = "The verdict.", body = CheckAnswer<'static>))
+)]
+async fn one_by_path(
+    Call { ticket, .. }: Call,
+    PhonePath(phone): PhonePath,
+    Params(params): Params<CheckParams>,
+) -> Result<Response, Problem> {
+    by_path(&ticket, &phone, params).await
+}
+
+/// The response to a check by path.
+pub async fn by_path(ticket: &Ticket, phone: &str, params: CheckParams) -> Result<Response, Problem> {
+    check(ticket.context(params.into()).map_err(Problem::in_parameters)?, phone, "phone").await
+}
+
+/// Checks one number.
+#[utoipa::path(
+    post,
+    path = "/api/v1/dnc/check",
+    operation_id = "check",
+    tag = "check",
+    params(TenantHeader),
+    request_body = CheckBody,
+    responses((status = 200, description = "The verdict.", body = CheckAnswer<'static>))
+)]
+async fn one(Call { ticket, .. }: Call, Body(mut body): Body<CheckBody>) -> Result<Response, Problem> {
+    let phone_number = std::mem::take(&mut body.phone_number);
+    let context = ticket.context(body.into()).map_err(Problem::in_body)?;
+    check(context, &phone_number, "#/phone_number").await
+}
+
+/// Checks (scrubs) many numbers, all against the same catalog revision.
+#[utoipa::path(
+    post,
+    path = "/api/v1/dnc/check/bulk",
+    operation_id = "check_bulk",
+    tag = "check",
+    params(TenantHeader),
+    request_body = BulkBody,
+    responses((status = 200, description = "The verdicts.", body = BulkShown<'static>))
+)]
+async fn many(Call { ticket, .. }: Call, Body(mut body): Body<BulkBody>) -> Result<Response, Problem> {
+    let (phone_numbers, call_later) = (std::mem::take(&mut body.phone_numbers), body.call_later);
+    let context = ticket.context(CallDetails { call_later, ..body.into() }).map_err(Problem::in_body)?;
+    let result = context.check_bulk("phone_numbers", phone_numbers.iter().map(String::as_str)).await;
+    Ok(json(bulk::write(&result.map_err(Problem::in_body)?, &phone_numbers, context.call_id())))
+}
+
+/// Allows or denies a call. Only a 204 response allows it.
+///
+/// A call is allowed if its number is CLEAR, or would be CLEAR except for registries that are still being rolled out.
+/// The `dnc-verdict` header has the verdict that a check would return. Outside the calling hours, `dnc-next-allowed` has the
+/// start of the next window.
+#[utoipa::path(
+    get,
+    path = "/api/v1/dnc/gate/{phone}",
+    operation_id = "pass_gate",
+    tag = "gate",
+    params(("phone" = PhoneText, Path, description = "The phone number."), CheckParams, TenantHeader),
+    responses(
+        (status = 204, description = "The call is allowed.", headers(
+            ("dnc-verdict" = String, description = "CLEAR, or another verdict that a rollout allows."),
+            ("dnc-until" = String, description = "When the calling hours end; absent if they do not allow the call, or that policy is off."),
+        )),
+        (status = 403, description = "The call is denied because the number is LISTED, UNKNOWN or invalid, or the API \
+            key lacks permission."),
+    )
+)]
+async fn pass(
+    Call { ticket, .. }: Call,
+    PhonePath(phone): PhonePath,
+    Params(params): Params<CheckParams>,
+) -> Result<Response, Problem> {
+    gate(&ticket, &phone, params).await
+}
+
+/// The response of the gate.
+pub async fn gate(ticket: &Ticket, phone: &str, params: CheckParams) -> Result<Response, Problem> {
+    let context = ticket.context(params.into()).map_err(Problem::in_parameters)?;
+    let number = PhoneNumber::parse(phone).map_err(|why| Problem::call_stopped(invalid_number(why).message))?;
+    let GateDecision { passes, answer } = context.gate(number).await.map_err(Problem::in_parameters)?;
+    let judgement = answer.judged.judgement();
+    let mut response = match passes {
+        true => (StatusCode::NO_CONTENT, with_headers(Default::default())).into_response(),
+        false => {
+            Problem::call_stopped(format!("{}: {}", judgement.verdict, judgement.grounds().join(", "))).into_response()
+        }
+    };
+    let verdict = match judgement.verdict {
+        Verdict::Clear => HeaderValue::from_static("CLEAR"),
+        other => HeaderValue::try_from(other.to_string()).expect("a verdict is plain text"),
+    };
+    response.headers_mut().insert(const { HeaderName::from_static(VERDICT) }, verdict);
+    if let Some(hours) = answer.policy.hours.as_ref().map(|hours| hours.message()) {
+        let (name, time) = match hours.allowed {
+            true => (const { HeaderName::from_static("dnc-until") }, &hours.until),
+            false => (const { HeaderName::from_static("dnc-next-allowed") }, &hours.next_allowed),
+        };
+        if let Some(time) = HeaderValue::from_str(time).ok().filter(|time| !time.is_empty()) {
+            response.headers_mut().insert(name, time);
+        }
+    }
+    Ok(response)
+}
+
+/// Checks one number. `pointer` names its position in the request, for the error if it is invalid.
+async fn check(context: RequestContext, text: &str, pointer: &str) -> Result<Response, Problem> {
+    let number =
+        PhoneNumber::parse(text).map_err(|why| Problem::not_a_number(pointer, &invalid_number(why).message))?;
+    let answer = context.check(number).await.map_err(Problem::in_parameters)?;
+    let mut body = Vec::with_capacity(JsonWriter::USUAL_BYTES);
+    JsonWriter::new(answer.revision, answer.checked_at, context.call_id()).write(&answer, &mut body);
+    Ok(json(body))
+}
+
+/// A response with room for all the headers that it will get.
+fn with_headers(body: axum::body::Body) -> Response {
+    let mut response = Response::new(body);
+    response.headers_mut().reserve(12);
+    response
+}
+
+fn json(body: Vec<u8>) -> Response {
+    let mut response = with_headers(body.into());
+    response.headers_mut().insert(CONTENT_TYPE, const { HeaderValue::from_static("application/json") });
+    response
+}

@@ -1,0 +1,210 @@
+//! The OpenAPI document, built from the annotations of the handlers, and a page to browse it.
+//!
+//! Most handlers and their annotations are generated; `docs/adding-an-endpoint.md` also covers hand-written ones. [`document`] adds
+//! what all operations share: `x-request-id`, `Retry-After`, the common errors, and the body of every error.
+
+use axum::Router;
+use axum::body::Bytes;
+use axum::http::{HeaderValue, header};
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use dnc_api::Settings;
+use dnc_api::rest::{Problem, problem};
+use dnc_proto::{REQUEST_ID_KEY, RETRY_AFTER_MS, TENANT_KEY};
+use utoipa::openapi::path::{Operation, Parameter, ParameterBuilder, ParameterIn};
+use utoipa::openapi::schema::{Components, ObjectBuilder, Schema, SchemaType, Type};
+use utoipa::openapi::tag::TagBuilder;
+use utoipa::openapi::{
+    Content, Header, InfoBuilder, LicenseBuilder, OpenApi, PathItem, Ref, RefOr, Required, Response as Described,
+};
+use utoipa::{PartialSchema, ToSchema};
+use utoipa_axum::router::OpenApiRouter;
+
+/// Where the document is.
+pub const DOCUMENT: &str = "/api/v1/openapi.json";
+
+/// Where the page is.
+pub const PAGE: &str = "/api/v1/docs";
+
+/// What operations are sorted by, and what each is about.
+pub const TAGS: [(&str, &str); 15] = [
+    ("check", "Check phone numbers against the Do Not Call (DNC) lists."),
+    ("gate", "Allow or deny each call, and roll out the enforcement of registries gradually."),
+    ("policy", "Calling hours and consent."),
+    ("suppression", "Opt-outs: the internal DNC list."),
+    ("rule", "Patterns that block every matching number."),
+    (
+        "exemption",
+        "Established business relationships (EBR) and written consents that override a federal or state listing.",
+    ),
+    ("registry", "Sources of listed numbers, with their settings and list versions."),
+    ("import", "Import list files, or sync lists from their sources."),
+    ("tenant", "Companies that check numbers, with their list subscriptions and required coverage."),
+    ("key", "API keys and their permissions."),
+    ("report", "Compliance reports and statistics."),
+    ("audit", "The audit log: records of checks, changes and calls, and their proofs."),
+    ("event", "Event streams, outbound webhooks and inbound STOP messages."),
+    ("cluster", "Cluster status, replica moves and backups. For operators."),
+    ("process", "This router's liveness, readiness and metrics."),
+];
+
+const ABOUT: &str = "Call a number only if its verdict is `CLEAR`. If the cluster requires an API key, send it as \
+    `authorization: Bearer dnck_...` or in `x-api-key`. Errors are returned as `application/problem+json` (RFC 9457), \
+    with a stable, machine-readable `code`. You can retry a request that returned 408, 429 or 503, or got no \
+    response. A write that accepts an `Idempotency-Key` is applied once per key. An empty parameter is treated as \
+    omitted.";
+
+/// Splits the routes into what serves them and what describes them, completed.
+pub fn split(routes: OpenApiRouter, settings: &Settings) -> Router {
+    let (router, described) = routes.split_for_parts();
+    let document = document(described, settings);
+    let text = Bytes::from(document.to_json().expect("a document of texts and numbers is JSON"));
+    router
+        .route(DOCUMENT, get(async move || ([(header::CONTENT_TYPE, "application/json")], text)))
+        .route(PAGE, get(page))
+}
+
+/// The page: it shows the document, and loads nothing else.
+async fn page() -> Response {
+    const POLICY: &str = "default-src 'none'; connect-src 'self'; script-src 'unsafe-inline'; style-src 'unsafe-inline'; \
+        base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+    let headers = [
+        (header::CONTENT_TYPE, HeaderValue::from_static("text/html; charset=utf-8")),
+        (header::CONTENT_SECURITY_POLICY, HeaderValue::from_static(POLICY)),
+    ];
+    (headers, include_str!("openapi.html")).into_response()
+}
+
+// === the document ===
+
+/// Completes what the handlers say of themselves: what holds for all of them, and this router's limits.
+pub fn document(mut described: OpenApi, settings: &Settings) -> OpenApi {
+    described.info = InfoBuilder::new()
+        .title("Do Not Call API")
+        .version(env!("CARGO_PKG_VERSION"))
+        .description(Some(ABOUT))
+        .license(Some(LicenseBuilder::new().name("Apache-2.0").identifier(Some("Apache-2.0")).build()))
+        .build();
+    let tags = TAGS.into_iter().map(|(name, about)| TagBuilder::new().name(name).description(Some(about)).build());
+    described.tags = Some(tags.collect());
+    let components = described.components.get_or_insert_with(Components::new);
+    let mut schemas = vec![(Problem::name().into_owned(), Problem::schema())];
+    Problem::schemas(&mut schemas);
+    components.schemas.extend(schemas);
+    components.schemas.values_mut().for_each(drop_empty_defaults);
+    limit_bulks(components, settings.max_bulk_rest);
+    for (path, item) in &mut described.paths.paths {
+        let of_the_api = ["/api/", "/internal/", "/ws/"].iter().any(|start| path.starts_with(start));
+        operations(item).for_each(|operation| complete(operation, of_the_api));
+    }
+    described
+}
+
+fn operations(item: &mut PathItem) -> impl Iterator<Item = &mut Operation> {
+    [&mut item.get, &mut item.put, &mut item.post, &mut item.delete, &mut item.patch].into_iter().flatten()
+}
+
+/// Stored messages are read with empty defaults. As defaults of a date or a pattern they are invalid, and generators drop the schema.
+fn drop_empty_defaults(schema: &mut RefOr<Schema>) {
+    let is_empty = |default: &mut serde_json::Value| default.is_null() || *default == "";
+    match schema {
+        RefOr::T(Schema::Object(object)) => {
+            object.default.take_if(is_empty);
+            object.properties.values_mut().for_each(drop_empty_defaults);
+        }
+        RefOr::T(Schema::OneOf(one_of)) => _ = one_of.default.take_if(is_empty),
+        _ => {}
+    }
+}
+
+/// How many numbers a bulk check may have is a setting.
+fn limit_bulks(components: &mut Components, max: usize) {
+    if let Some(RefOr::T(Schema::Object(bulk))) = components.schemas.get_mut("BulkCheck")
+        && let Some(RefOr::T(Schema::Array(numbers))) = bulk.properties.get_mut("phone_numbers")
+    {
+        numbers.max_items = Some(max);
+    }
+}
+
+fn complete(operation: &mut Operation, of_the_api: bool) {
+    if of_the_api {
+        for (status, why) in errors(operation) {
+            let described = || RefOr::T(Described::new(why));
+            operation.responses.responses.entry(status.into()).or_insert_with(described);
+        }
+    }
+    for (status, response) in &mut operation.responses.responses {
+        if let RefOr::T(response) = response {
+            complete_response(status, response);
+        }
+    }
+    operation.parameters.get_or_insert_default().push(RefOr::T(request_id()));
+}
+
+/// The errors that any operation like this one can answer with.
+fn errors(operation: &Operation) -> Vec<(&'static str, &'static str)> {
+    let header = |name: &str| {
+        operation.parameters.iter().flatten().any(|parameter| {
+            matches!(parameter, RefOr::T(Parameter { name: own, parameter_in: ParameterIn::Header, .. }) if own == name)
+        })
+    };
+    let mut errors = vec![
+        ("400", "The request is malformed or contains an invalid value."),
+        ("401", "The API key is missing or invalid. Returned only if authentication is required."),
+        (
+            "403",
+            "The API key lacks a permission, which the response names, or the request is from a disallowed origin.",
+        ),
+        ("408", "The request timed out. It can be retried."),
+        ("429", "A rate or concurrency limit was exceeded. Retry later."),
+        ("500", "Internal error."),
+        ("503", "The service is temporarily unavailable, or the outcome is unknown. The same request can be retried."),
+    ];
+    if header(TENANT_KEY) {
+        errors.push(("404", "Tenant or resource not found."));
+    }
+    if header("Idempotency-Key") {
+        errors.push(("409", "The request conflicts with the current state or with an existing resource."));
+        errors.push(("422", "The `Idempotency-Key` was already used with a different body or parameters."));
+    }
+    if operation.request_body.is_some() {
+        errors.push(("413", "The body is too large."));
+        errors.push(("415", "The body has an unsupported media type."));
+    }
+    errors
+}
+
+fn complete_response(status: &str, response: &mut Described) {
+    let text = |about: &str| {
+        let mut header = Header::new(ObjectBuilder::new().schema_type(SchemaType::Type(Type::String)).build());
+        header.description = Some(about.into());
+        RefOr::T(header)
+    };
+    response.headers.insert(REQUEST_ID_KEY.into(), text("The request ID."));
+    if !status.starts_with(['4', '5']) {
+        return;
+    }
+    if matches!(status, "429" | "503") {
+        for (name, unit) in [("Retry-After", "seconds"), (RETRY_AFTER_MS, "milliseconds")] {
+            let time = ObjectBuilder::new().schema_type(SchemaType::Type(Type::Integer)).minimum(Some(0)).build();
+            let mut header = Header::new(time);
+            header.description = Some(format!("How long to wait before retrying, in {unit}."));
+            response.headers.insert(name.into(), RefOr::T(header));
+        }
+    }
+    let problem = Content::new(Some(Ref::from_schema_name(Problem::name())));
+    response.content.entry(problem::MEDIA_TYPE.into()).or_insert(RefOr::T(problem));
+}
+
+fn request_id() -> Parameter {
+    ParameterBuilder::new()
+        .name(REQUEST_ID_KEY)
+        .parameter_in(ParameterIn::Header)
+        .required(Required::False)
+        .description(Some(
+            "Identifies the request in logs and traces, and is returned in the response. A value that is not 1 to 128 \
+             visible ASCII characters is replaced with a generated ID.",
+        ))
+        .schema(Some(ObjectBuilder::new().schema_type(SchemaType::Type(Type::String)).build()))
+        .build()
+}

@@ -1,0 +1,65 @@
+//! The process's own pages.
+
+use axum::Extension;
+use axum::extract::State as Shared;
+use axum::http::header;
+use axum::response::{IntoResponse, Response};
+use dnc_api::rest::Problem;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::Metrics;
+use crate::State;
+
+/// The routes.
+pub fn routes(metrics: Metrics) -> OpenApiRouter<State> {
+    OpenApiRouter::new()
+        .routes(routes!(live))
+        .routes(routes!(ready))
+        .routes(routes!(tell_metrics))
+        .layer(Extension(metrics))
+}
+
+/// Liveness probe.
+#[utoipa::path(
+    get,
+    path = "/healthz",
+    operation_id = "live",
+    tag = "process",
+    responses((status = 200, description = "The process is running.", body = String, content_type = "text/plain"))
+)]
+async fn live() -> &'static str {
+    "ok\n"
+}
+
+/// Readiness probe: whether this router can serve checks.
+#[utoipa::path(
+    get,
+    path = "/readyz",
+    operation_id = "ready",
+    tag = "process",
+    responses(
+        (status = 200, description = "The router is ready.", body = String, content_type = "text/plain"),
+        (status = 503, description = "The router is not ready."),
+    )
+)]
+async fn ready(Shared(state): Shared<State>) -> Result<&'static str, Problem> {
+    let known = state.cluster.known();
+    match known.too_old {
+        Some(too_old) => Err(Problem::too_old(too_old)),
+        None if state.is_ready() => Ok("ready\n"),
+        None => Err(Problem::not_ready()),
+    }
+}
+
+/// Returns this process's metrics in the Prometheus text format.
+#[utoipa::path(
+    get,
+    path = "/metrics",
+    operation_id = "read_metrics",
+    tag = "process",
+    responses((status = 200, description = "The metrics.", body = String, content_type = "text/plain"))
+)]
+async fn tell_metrics(Extension(metrics): Extension<Metrics>) -> Response {
+    ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], metrics()).into_response()
+}

@@ -1,0 +1,84 @@
+//! Searches, proofs, exports and maintenance of the audit log.
+
+use dnc_api::grpc::{Responses, status};
+use dnc_api::{Call, Result};
+use dnc_core::ids::TenantId;
+use dnc_proto::v1;
+use futures::{StreamExt, TryStreamExt};
+
+use crate::{AuditApi, Export, Reader};
+
+impl AuditApi {
+    pub(crate) async fn get_audit_status(
+        &self,
+        _: &Call,
+        tenant: TenantId,
+        _: v1::GetAuditStatusRequest,
+    ) -> Result<v1::AuditStatus> {
+        Ok(self.audit.status(tenant).await?)
+    }
+
+    pub(crate) async fn search_audit(
+        &self,
+        call: &Call,
+        tenant: TenantId,
+        request: v1::SearchAuditRequest,
+    ) -> Result<v1::SearchAuditResponse> {
+        Ok(self.audit.search(Reader::of(tenant, &call.principal()?), request).await?)
+    }
+
+    pub(crate) async fn prove_record(
+        &self,
+        call: &Call,
+        tenant: TenantId,
+        request: v1::ProveRecordRequest,
+    ) -> Result<v1::ProveRecordResponse> {
+        Ok(self.audit.prove(Reader::of(tenant, &call.principal()?), request).await?)
+    }
+
+    pub(crate) async fn index_audit(&self, _: &Call, _: v1::IndexAuditRequest) -> Result<v1::AuditIndex> {
+        Ok(self.audit.index().await?)
+    }
+
+    pub(crate) async fn verify_audit(&self, _: &Call, _: v1::VerifyAuditRequest) -> Result<v1::AuditVerification> {
+        Ok(self.audit.verify().await?)
+    }
+
+    pub(crate) async fn erase_audit(
+        &self,
+        _: &Call,
+        tenant: TenantId,
+        request: v1::EraseAuditRequest,
+    ) -> Result<v1::EraseAuditResponse> {
+        Ok(self.audit.erase(tenant, request).await?)
+    }
+
+    pub(crate) async fn close_audit(
+        &self,
+        _: &Call,
+        tenant: TenantId,
+        _: v1::CloseAuditRequest,
+    ) -> Result<v1::AuditStatus> {
+        Ok(self.audit.close(tenant).await?)
+    }
+
+    pub(crate) async fn export_audit(
+        &self,
+        call: &Call,
+        tenant: TenantId,
+        request: v1::ExportAuditRequest,
+    ) -> Result<Responses<v1::ExportAuditResponse>> {
+        let (format, reader) = (request.format.parse()?, Reader::of(tenant, &call.principal()?));
+        Ok(export_stream(self.audit.export(reader, request.filter.unwrap_or_default(), format).await?))
+    }
+}
+
+/// An export as a gRPC stream. Its first message says what the file may lack.
+pub fn export_stream(Export { omissions, pieces }: Export) -> Responses<v1::ExportAuditResponse> {
+    let first = futures::stream::iter([Ok(v1::ExportAuditResponse { chunk: Vec::new(), omissions })]);
+    first
+        .chain(
+            pieces.map_ok(|chunk| v1::ExportAuditResponse { chunk, omissions: Vec::new() }).map_err(|why| status(&why)),
+        )
+        .boxed()
+}

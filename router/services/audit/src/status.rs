@@ -1,0 +1,49 @@
+//! The status of the audit log, and closing it.
+
+use dnc_clock::time;
+use dnc_cluster::decide;
+use dnc_core::catalog::Change;
+use dnc_core::ids::TenantId;
+use dnc_proto::v1;
+use futures::future::BoxFuture;
+
+use crate::archiver::head::Head;
+use crate::{Audit, Error};
+
+// === impl Audit ===
+
+impl Audit {
+    /// Whether a log is open, and a tenant's policy.
+    pub fn status(&self, tenant: TenantId) -> BoxFuture<'_, Result<v1::AuditStatus, Error>> {
+        Box::pin(async move {
+            let known = self.cluster.known();
+            let (audit, tenant) = (&known.catalog.audit, known.catalog.tenants.get(&tenant).ok_or(Error::NotReady)?);
+            let mut status = v1::AuditStatus {
+                open: audit.log.is_some(),
+                public_key: audit.log.as_ref().map(|log| log.key.clone()).unwrap_or_default(),
+                waiting_changes: audit.waiting.len() as u64,
+                has_archive: self.has_archive(),
+                problem: self.archiver.as_ref().map(|archiver| archiver.problem()).unwrap_or_default(),
+                tenant: tenant.name.clone(),
+                policy: Some(dnc_api::messages::audit_policy(&tenant.audit)),
+                ..v1::AuditStatus::default()
+            };
+            if status.open {
+                match Head::read(&self.cluster).await {
+                    Ok(Head { drained_ms: 0, .. }) => {}
+                    Ok(head) => (status.entries, status.archived_at) = (head.tree.size, time(head.drained_ms)),
+                    Err(why) => status.problem = why.to_string(),
+                }
+            }
+            Ok(status)
+        })
+    }
+
+    /// Closes the log.
+    pub async fn close(&self, tenant: TenantId) -> Result<v1::AuditStatus, Error> {
+        if self.cluster.known().catalog.audit.log.is_some() {
+            decide::propose(&self.cluster, &Change::CloseAudit, decide::deadline()).await?;
+        }
+        self.status(tenant).await
+    }
+}

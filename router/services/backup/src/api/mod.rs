@@ -1,0 +1,44 @@
+//! The gRPC and REST API of backups.
+
+mod operations;
+mod rest;
+
+use std::sync::Arc;
+
+use dnc_api::grpc::Methods;
+use dnc_api::rest::Routes;
+use dnc_api::{Context, Service, Task};
+
+use crate::Backups;
+
+dnc_proto::handlers!(backup, BackupApi);
+dnc_api::from_failures!(crate::Error);
+
+/// The router service for backups.
+pub struct BackupApi {
+    /// Full backups and restores.
+    pub backups: Backups,
+    /// The setting `backup.place`.
+    pub location: String,
+}
+
+impl Service for BackupApi {
+    fn rest(self: Arc<Self>, routes: &mut Routes) {
+        handlers::rest(&self, routes);
+        routes.long.push(rest::routes().with_state(Arc::clone(&self)));
+    }
+
+    fn grpc(self: Arc<Self>, methods: &mut Methods) {
+        handlers::grpc(&self, methods);
+    }
+
+    fn tasks(&self, context: &Context) -> Vec<Task> {
+        let (backups, stop, search) = (self.backups.clone(), context.stop.clone(), context.predecessor_search.clone());
+        vec![Box::pin(async move {
+            // An empty backup would hide those of a predecessor.
+            if stop.run_until_cancelled(search.cancelled()).await.is_some() {
+                backups.follow_schedule().await;
+            }
+        })]
+    }
+}

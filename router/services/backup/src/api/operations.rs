@@ -1,0 +1,77 @@
+//! Backups and restores.
+
+use dnc_api::grpc::{Responses, with_progress};
+use dnc_api::{Call, Result};
+use dnc_proto::v1;
+use futures::StreamExt;
+
+use crate::BackupApi;
+
+impl BackupApi {
+    /// The backup service, if the client may use this location.
+    pub(crate) fn backups_at(&self, call: &Call, place: &str) -> Result<crate::Backups> {
+        self.backups.authorize(&call.principal()?, place)?;
+        Ok(self.backups.clone())
+    }
+
+    pub(crate) async fn list_backups(&self, call: &Call, request: v1::ListBackupsRequest) -> Result<v1::BackupList> {
+        Ok(self.backups_at(call, &request.place)?.list(&request.place).await?)
+    }
+
+    pub(crate) async fn start_fresh(&self, call: &Call, _: v1::StartFreshRequest) -> Result<v1::StartedFresh> {
+        if !call.predecessor_search.is_cancelled() {
+            return Err(crate::Error::NotReady.into());
+        }
+        Ok(self.backups.start_fresh().await?)
+    }
+
+    pub(crate) async fn confirm_restore(&self, _: &Call, _: v1::ConfirmRestoreRequest) -> Result<v1::RestoreConfirmed> {
+        Ok(self.backups.confirm().await?)
+    }
+
+    pub(crate) async fn get_backup_status(&self, _: &Call, _: v1::GetBackupStatusRequest) -> Result<v1::BackupStatus> {
+        let status = self.backups.status();
+        Ok(v1::BackupStatus {
+            location: self.location.clone(),
+            recovery_point: status.recovery_point_ms.map(dnc_clock::time).unwrap_or_default(),
+            problems: [status.log_problem, status.backup_problem].into_iter().flatten().collect(),
+        })
+    }
+
+    pub(crate) async fn create_backup(
+        &self,
+        call: &Call,
+        request: v1::CreateBackupRequest,
+    ) -> Result<Responses<v1::BackupEvent>> {
+        let backups = self.backups_at(call, &request.place)?;
+        Ok(backup_events(async move |progress| backups.create(&request.place, &progress).await))
+    }
+
+    pub(crate) async fn verify_backup(
+        &self,
+        call: &Call,
+        request: v1::VerifyBackupRequest,
+    ) -> Result<Responses<v1::BackupEvent>> {
+        let backups = self.backups_at(call, &request.place)?;
+        Ok(backup_events(async move |progress| backups.verify(&request.place, &request.name, &progress).await))
+    }
+
+    pub(crate) async fn restore_backup(
+        &self,
+        call: &Call,
+        request: v1::RestoreBackupRequest,
+    ) -> Result<Responses<v1::BackupEvent>> {
+        let (backups, by) = (self.backups_at(call, &request.place)?, call.principal()?);
+        Ok(backup_events(async move |progress| backups.restore(&by, &request, &progress).await))
+    }
+}
+
+fn backup_events<F>(work: impl FnOnce(crate::Progress) -> F + Send + 'static) -> Responses<v1::BackupEvent>
+where
+    F: Future<Output = std::result::Result<v1::BackupResult, crate::Error>> + Send,
+{
+    with_progress(async move |events| {
+        let result = work(crate::Progress::new(events)).await?;
+        Ok(v1::BackupEvent { event: Some(v1::backup_event::Event::Result(result)) })
+    })
+}

@@ -1,0 +1,35 @@
+//! The gRPC and REST API of calls, compliance reports and evidence.
+
+mod operations;
+mod rest;
+
+use std::sync::Arc;
+
+use dnc_api::Service;
+use dnc_api::grpc::Methods;
+use dnc_api::rest::Routes;
+use dnc_reports::Reports;
+
+use crate::Compliance;
+
+dnc_proto::handlers!(compliance, ComplianceApi);
+dnc_api::from_failures!(crate::Error);
+
+/// The router service for calls, compliance reports and evidence.
+pub struct ComplianceApi {
+    /// What the audit log shows.
+    pub compliance: Compliance,
+    /// The counts that a report starts from.
+    pub reports: Reports,
+}
+
+impl Service for ComplianceApi {
+    fn rest(self: Arc<Self>, routes: &mut Routes) {
+        handlers::rest(&self, routes);
+        routes.long.push(rest::long_routes().with_state(Arc::clone(&self)));
+    }
+
+    fn grpc(self: Arc<Self>, methods: &mut Methods) {
+        handlers::grpc(&self, methods);
+    }
+}

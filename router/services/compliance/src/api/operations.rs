@@ -1,0 +1,128 @@
+//! Reported calls, the compliance report and evidence.
+
+use dnc_api::grpc::{Requests, Responses};
+use dnc_api::upload::{Spooled, UploadedFile, items_of, mappings};
+use dnc_api::{Call, Result, header_and_file};
+use dnc_audit::Export;
+use dnc_core::ids::TenantId;
+use dnc_proto::v1;
+use dnc_reports::{Period, ReportScope};
+use futures::{StreamExt, TryFutureExt, TryStreamExt};
+
+use crate::{CallLog, Compliance, ComplianceApi};
+
+impl ComplianceApi {
+    pub(crate) async fn get_evidence(
+        &self,
+        _: &Call,
+        tenant: TenantId,
+        request: v1::EvidenceRequest,
+    ) -> Result<v1::NumberEvidence> {
+        Ok(self.compliance.evidence(tenant, request).await?)
+    }
+
+    pub(crate) async fn report_calls(
+        &self,
+        call: &Call,
+        tenant: TenantId,
+        request: v1::ReportCallsRequest,
+    ) -> Result<v1::ReportCallsResponse> {
+        Ok(self.compliance.report_calls(tenant, request, call.settings.write_deadline).await?)
+    }
+
+    pub(crate) async fn get_compliance(
+        &self,
+        call: &Call,
+        tenant: TenantId,
+        request: v1::ComplianceRequest,
+    ) -> Result<v1::ComplianceReport> {
+        let period = Period::parse(&request.start_date, &request.end_date)?;
+        let scope = ReportScope::asked(tenant, request.all_tenants)?;
+        let limit = Compliance::report_time(request.audit_time_s)?;
+        let mut report = self.reports.compliance(scope, period).await?;
+        if scope != ReportScope::All {
+            let known = call.cluster.known();
+            report.company_name =
+                known.view.tenant(tenant).map(|it| it.options.company_name.clone()).unwrap_or_default();
+            report.audit = self.compliance.report(tenant, &report, limit).await;
+        }
+        Ok(report)
+    }
+
+    pub(crate) async fn list_violations(
+        &self,
+        _: &Call,
+        tenant: TenantId,
+        request: v1::ListViolationsRequest,
+    ) -> Result<v1::ListViolationsResponse> {
+        let period = Period::parse(&request.start_date, &request.end_date)?;
+        Ok(self.compliance.violations(tenant, period.first()..=period.last(), request).await?)
+    }
+
+    pub(crate) async fn violations_file(
+        &self,
+        _: &Call,
+        tenant: TenantId,
+        request: v1::ExportViolationsRequest,
+    ) -> Result<Export> {
+        let period = Period::parse(&request.start_date, &request.end_date)?;
+        Ok(self
+            .compliance
+            .export_violations(
+                tenant,
+                period.first()..=period.last(),
+                crate::Selection::of(request.undetermined, request.policy_warnings)?,
+            )
+            .await?)
+    }
+
+    pub(crate) async fn export_violations(
+        &self,
+        call: &Call,
+        tenant: TenantId,
+        request: v1::ExportViolationsRequest,
+    ) -> Result<Responses<v1::ExportAuditResponse>> {
+        Ok(dnc_audit::export_stream(self.violations_file(call, tenant, request).await?))
+    }
+
+    pub(crate) async fn upload_calls(
+        &self,
+        call: &Call,
+        tenant: TenantId,
+        mut parts: Requests<v1::UploadCallsRequest>,
+    ) -> Result<v1::UploadResult> {
+        let (header, file) = header_and_file!(call, parts, upload_calls_request);
+        record_calls(&self.compliance, call, tenant, header, file).await
+    }
+}
+
+/// Records the calls of a call log.
+pub async fn record_calls(
+    compliance: &Compliance,
+    call: &Call,
+    tenant: TenantId,
+    header: v1::UploadCallsHeader,
+    file: UploadedFile<Spooled>,
+) -> Result<v1::UploadResult> {
+    let log = CallLog {
+        name: file.name,
+        content: file.content,
+        reading: file.reading,
+        time_zone: header.time_zone,
+        mappings: mappings(&header.column)?,
+        defaults: items_of(&header.set).map(String::from).collect(),
+        dry_run: header.dry_run,
+        max_reject_bytes: 1 << 20,
+    };
+    let result = log
+        .import(|calls| compliance.report_calls(tenant, calls, call.settings.write_deadline).err_into::<crate::Error>())
+        .await;
+    Ok(result.map_err(|error| match error {
+        crate::Error::File(why) => crate::Error::File(
+            why.replace("--time-zone ", "time_zone=")
+                .replace("--column", "the parameter column")
+                .replace("--set", "the parameter set"),
+        ),
+        other => other,
+    })?)
+}

@@ -1,0 +1,82 @@
+//! Calling hours and consent in plain sentences. Pure.
+
+use dnc_audit::words::policy::*;
+use dnc_audit::words::{millis, moment};
+use dnc_core::policy::Compliance;
+use dnc_proto::v1::AuditRecord;
+use jiff::tz::TimeZone;
+
+use super::sentences::{Writer, detail};
+use crate::report::policy::PolicyFinding;
+
+impl Writer<'_> {
+    /// The results of a call. Where they differ from its record, they come from its check.
+    pub fn policy_of_call(&self, call: &AuditRecord, at_ms: u64, finding: PolicyFinding) -> Vec<String> {
+        let hours = finding.hours.map(|compliance| {
+            let start = match compliance {
+                Compliance::Met => "The call was within the calling hours",
+                Compliance::Doubtful => "The call may have been outside the calling hours",
+                Compliance::Broken => "The call was OUTSIDE THE CALLING HOURS",
+            };
+            if detail(call, HOURS) != compliance.as_str() {
+                return format!("{start}, by the address or technology of its check.");
+            }
+            let local = |name| {
+                Some(format!(
+                    "{} in {name}",
+                    moment(at_ms).to_zoned(TimeZone::get(name).ok()?).strftime("%a %-I:%M %p")
+                ))
+            };
+            let times: Vec<String> = detail(call, TIME_ZONES).split(", ").filter_map(local).collect();
+            let times = if times.is_empty() {
+                String::new()
+            } else {
+                format!(" The called party's time was {}.", times.join(", or "))
+            };
+            format!("{start}{}.{times}", self.suffix(call, HOURS_RULE, ": ", ""))
+        });
+        let consent = finding.consent.map(|compliance| {
+            let start = match compliance {
+                Compliance::Met => "The call had any consent that it needed",
+                Compliance::Doubtful => "The call may have lacked the consent that it needed",
+                Compliance::Broken => "The call LACKED THE CONSENT that it needed",
+            };
+            if detail(call, CONSENT) != compliance.as_str() {
+                return format!("{start}, by the kind of call that its check named.");
+            }
+            let kind = Some(detail(call, CALL_KIND)).filter(|kind| !kind.is_empty()).unwrap_or("not reported");
+            let [line, required, recorded] = [LINE_TYPE, CONSENT_REQUIRED, CONSENT_RECORDED].map(|name| detail(call, name));
+            format!(
+                "{start}. Kind of call: {kind}. Line type: {line}. Consent needed by the strictest reading: {required}{}. Consent on \
+                 record: {recorded}.",
+                self.suffix(call, CONSENT_RULE, " (", ")")
+            )
+        });
+        let version = Some(self.suffix(call, VERSION, "These results are from the rules in version ", "."))
+            .filter(|it| !it.is_empty());
+        hours.into_iter().chain(consent).chain(version).collect()
+    }
+
+    /// What a check found about hours and consent.
+    pub fn policy_of_check(&self, check: &AuditRecord) -> String {
+        let consent = self.suffix(
+            check,
+            CONSENT_RULE,
+            &format!(" It found no {} consent on record (", detail(check, CONSENT_REQUIRED)),
+            ").",
+        );
+        let until = detail(check, UNTIL)
+            .parse()
+            .map(|time| format!(" The calling hours allowed a call until {}.", self.time(millis(time))));
+        until.unwrap_or_else(|_| self.suffix(check, HOURS_RULE, " At that hour, ", ".")) + &consent
+    }
+
+    /// A detail between two texts; empty if the record lacks it.
+    fn suffix(&self, record: &AuditRecord, name: &str, before: &str, after: &str) -> String {
+        match detail(record, name) {
+            "" => String::new(),
+            text if name == VERSION => format!("{before}{text}{after}"),
+            text => format!("{before}{}{after}", self.text(text)),
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! What the printable pages in `templates/` share. The templates escape every value, and load nothing.
+
+use dnc_core::digits::thousands;
+
+/// Statuses that stand out, also in black and white.
+pub const NOT_MET: &str = "NOT MET";
+pub const UNDETERMINED: &str = "cannot be determined";
+
+/// One table of a page.
+pub struct Table {
+    /// What it is about.
+    pub title: &'static str,
+    /// Its columns.
+    pub head: &'static [&'static str],
+    /// Its rows; there is one at least.
+    pub rows: Vec<Vec<String>>,
+}
+
+/// The box at the top of a page.
+pub struct Summary {
+    /// `bad`, `doubt` or empty.
+    pub class: &'static str,
+    pub lines: Vec<String>,
+}
+
+/// The CSS class of a cell that must stand out.
+pub fn status_class(cell: &str) -> Option<&'static str> {
+    match cell {
+        NOT_MET => Some("bad"),
+        UNDETERMINED => Some("doubt"),
+        _ => None,
+    }
+}
+
+pub fn is_time(cell: &str) -> bool {
+    cell.parse::<jiff::Timestamp>().is_ok() || cell.parse::<jiff::civil::Date>().is_ok()
+}
+
+/// The sentence that sums up some calls.
+pub fn call_counts(calls: u64, violations: u64, undetermined: u64) -> String {
+    let [calls, violations, undetermined, clear] =
+        [calls, violations, undetermined, calls - violations - undetermined].map(thousands);
+    format!(
+        "Calls reported: {calls}. Violations: {violations}. Cannot be determined: {undetermined}. CLEAR and scrubbed: {clear}."
+    )
+}
+
+/// A reason for LISTED or a cause of UNKNOWN, as a clause about the number.
+pub fn reason(name: &str) -> &str {
+    match name {
+        "consumer_opt_out" => "the consumer had asked not to be called",
+        "internal_suppression" => "the company had put it on its internal DNC list",
+        "litigation_list" => "it was on a litigator list",
+        "matched_suppression_rule" => "it matched one of the company's blocking rules",
+        "state_dnc_registry" => "it was on a state DNC list",
+        "federal_dnc_registry" => "it was on the national DNC list",
+        "wireless_list" => "it was on a wireless list",
+        "partner_list" => "it was on a partner's list",
+        "not_covered" => "no current subscription or list covered its area code",
+        "stale" => "a required list was too old",
+        "unavailable" => "a part of the system was unavailable",
+        "restored" => "the system had been restored from a backup that was not confirmed yet",
+        "outside_hours" => "it was outside the calling hours",
+        "no_consent" => "the consent that the call needed was not on record",
+        other => other,
+    }
+}

@@ -1,0 +1,40 @@
+//! What the audit log shows about calls: reported calls and their verdicts ([`calls`]), the compliance report ([`report`]), and the
+//! evidence for one number ([`evidence`]).
+//!
+//! It stores nothing outside the audit log. `report/findings.rs` decides what a violation is. Start at [`Compliance`].
+
+mod api;
+mod calls;
+mod error;
+mod evidence;
+mod html;
+mod report;
+#[cfg(test)]
+mod tests;
+
+use std::path::Path;
+use std::sync::Arc;
+
+use dnc_audit::Audit;
+use dnc_cluster::SharedCluster;
+
+pub use self::api::ComplianceApi;
+pub use self::calls::import::CallLog;
+pub use self::error::Error;
+use self::report::findings::Selection;
+pub use self::report::page as report_page;
+
+/// Records calls, and reports on them.
+#[derive(Clone)]
+pub struct Compliance {
+    cluster: SharedCluster,
+    audit: Audit,
+    spool_dir: Arc<Path>,
+}
+
+impl Compliance {
+    /// Reports sort their records in temporary files in `spool_dir`.
+    pub fn new(cluster: SharedCluster, audit: Audit, spool_dir: &Path) -> Self {
+        Self { cluster, audit, spool_dir: spool_dir.into() }
+    }
+}

@@ -1,0 +1,476 @@
+//! Matches each call with its check and with opt-outs, and decides whether it is a violation. Pure.
+//!
+//! A check can count for a call if it was made in the 31 days before, for the call's brand and campaign or for any. The call's own
+//! check, which has its call ID, comes first; otherwise the nearest in time counts. The call is a violation unless that check was
+//! CLEAR and had not expired, and its verdict at the time of the call was CLEAR. If the tenant enforced calling hours or consent, the
+//! call must also have complied with them.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeSet, VecDeque};
+
+use dnc_audit::archive::name::RecordId;
+use dnc_audit::words::{self, moment};
+use dnc_core::failure::Invalid;
+use dnc_core::policy::Compliance;
+use dnc_core::registry::MAX_LIST_AGE_DAYS;
+use dnc_proto::v1;
+use jiff::Span;
+use jiff::civil::Date;
+use serde::{Deserialize, Serialize};
+
+use super::events::{Call, Check, CheckResult, Event, EventKind, Hashed, OptOut, StoredVerdict, TOLERANCE_MS};
+use super::policy::PolicyFinding;
+use crate::calls::verdict::Doubt;
+
+/// How long a check can count: 16 CFR 310.4(b)(3)(iv).
+pub const WINDOW_DAYS: u16 = 31;
+pub const WINDOW_MS: u64 = WINDOW_DAYS as u64 * 86_400_000;
+/// Two reports of a call differ by less than this if only one of them has milliseconds.
+pub const SAME_CALL_MS: u64 = 1_000;
+/// A check without the call's ID was made for that call if it is at most this much earlier.
+const FOR_CALL_MS: u64 = 3_600_000;
+/// The most checks of one number, and the most calls to it within a second, that are kept in memory.
+const MAX_RECENT: usize = 10_000;
+
+/// A type of violation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum ViolationKind {
+    Unchecked,
+    Listed,
+    Unknown,
+    OptedOut,
+    AfterRequest,
+    Stale,
+    OutsideHours,
+    NoConsent,
+}
+
+/// The calls that a list has.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Selection {
+    /// Violations.
+    Violations,
+    /// Calls that cannot be determined.
+    Undetermined,
+    /// Calls with a warning about calling hours or consent.
+    PolicyWarnings,
+}
+
+impl Selection {
+    /// The selection of a request's flags.
+    pub fn of(undetermined: bool, policy_warnings: bool) -> Result<Self, Invalid> {
+        match (undetermined, policy_warnings) {
+            (false, false) => Ok(Self::Violations),
+            (true, false) => Ok(Self::Undetermined),
+            (false, true) => Ok(Self::PolicyWarnings),
+            (true, true) => Err(Invalid::new("policy_warnings", "cannot be combined with undetermined")),
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Conclusion {
+    Compliant,
+    Violation(ViolationKind),
+    Undetermined(Doubt),
+}
+
+/// A call's relation to the opt-outs of its number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum OptOutStatus {
+    None,
+    Requested,
+    InForce,
+}
+
+/// The result for one call. Findings sort by time.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Finding {
+    pub at_ms: u64,
+    pub record: RecordId,
+    pub number: u64,
+    pub call_id: Box<str>,
+    pub conclusion: Conclusion,
+    pub verdict: StoredVerdict,
+    pub check: Option<RecordId>,
+    /// The age at the call of the oldest federal list behind its verdict or its CLEAR check.
+    pub federal_age_days: Option<i64>,
+    pub opt_out: OptOutStatus,
+    pub policy: PolicyFinding,
+    /// The time and record of an opt-out from before the call that was entered after the call was reported.
+    pub amendment: Option<(u64, RecordId)>,
+    /// A bit for each required field that the call lacks.
+    pub missing: u16,
+}
+
+/// Takes events in their order, and returns findings.
+#[derive(Default)]
+pub struct Matcher {
+    /// The days whose checks have expired.
+    expired: BTreeSet<Date>,
+    number: u64,
+    opt_outs: Vec<(RecordId, OptOut)>,
+    removals: Vec<(Hashed, u64)>,
+    checks: VecDeque<(RecordId, Check)>,
+    /// Findings that a second report of the same call could still replace.
+    recent: VecDeque<Finding>,
+    done: Vec<Finding>,
+}
+
+impl ViolationKind {
+    pub const ALL: [Self; 8] = [
+        Self::Unchecked,
+        Self::Listed,
+        Self::Unknown,
+        Self::OptedOut,
+        Self::AfterRequest,
+        Self::Stale,
+        Self::OutsideHours,
+        Self::NoConsent,
+    ];
+
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Unchecked => "unchecked",
+            Self::Listed => "listed",
+            Self::Unknown => "unknown",
+            Self::OptedOut => "opted_out",
+            Self::AfterRequest => "after_request",
+            Self::Stale => "stale",
+            Self::OutsideHours => "outside_hours",
+            Self::NoConsent => "no_consent",
+        }
+    }
+
+    /// A clause about the call.
+    pub fn explanation(self) -> &'static str {
+        match self {
+            Self::Unchecked => {
+                "the 31 days before the call have no recorded check of the number that applies to the call's brand and campaign"
+            }
+            Self::Listed => "the number was LISTED when it was checked, or at the time of the call",
+            Self::Unknown => "the number could not be verified when it was checked, or at the time of the call",
+            Self::OptedOut => "the number was on the internal DNC list at the time of the call",
+            Self::AfterRequest => "the consumer had asked not to be called, and the request had not been entered yet",
+            Self::Stale => "a list or exemption that was relied on had expired by the time of the call",
+            Self::OutsideHours => {
+                "the calling hours, which the company enforces, did not allow it in every place where the called party may be"
+            }
+            Self::NoConsent => {
+                "the company enforces consent, and the consent on record was not enough for this kind of call"
+            }
+        }
+    }
+}
+
+impl Matcher {
+    pub fn new(expired: BTreeSet<Date>) -> Matcher {
+        Matcher { expired, ..Matcher::default() }
+    }
+
+    /// Takes the next event. For a CLEAR check while an opt-out was in force, returns the check's time and how long after the entry it was.
+    pub fn take(&mut self, Event { number, record, kind, .. }: Event) -> Option<(u64, u64)> {
+        if number != self.number {
+            self.finish();
+            self.number = number;
+        }
+        match kind {
+            EventKind::OptOut(opt_out) => self.opt_outs.push((record, *opt_out)),
+            EventKind::Removal { id, at_ms } => self.removals.push((id, at_ms)),
+            EventKind::Call(call) => self.add(self.finding(record, *call)),
+            EventKind::Check(check) => {
+                self.checks.drain(..self.checks.len().saturating_sub(MAX_RECENT - 1));
+                self.checks.push_back((record, check));
+                let opt_outs =
+                    self.opt_outs.iter().map(|(_, it)| it).filter(|_| matches!(check.result, CheckResult::Clear(_)));
+                let ignored = opt_outs.filter(|it| {
+                    it.names.fit(check.names) && it.entered_ms <= check.at_ms && self.lasts(it, check.at_ms)
+                });
+                return ignored.map(|it| (check.at_ms, check.at_ms - it.entered_ms)).max();
+            }
+        }
+        None
+    }
+
+    /// Ends the current number.
+    pub fn finish(&mut self) {
+        self.done.extend(self.recent.drain(..));
+        self.opt_outs.clear();
+        self.removals.clear();
+        self.checks.clear();
+    }
+
+    /// The findings that are final.
+    pub fn findings(&mut self) -> impl Iterator<Item = Finding> {
+        self.done.drain(..)
+    }
+
+    /// Of two reports of a call, the first one with a verdict counts.
+    fn add(&mut self, finding: Finding) {
+        while self.recent.len() >= MAX_RECENT
+            || self.recent.front().is_some_and(|it| it.at_ms + SAME_CALL_MS <= finding.at_ms)
+        {
+            self.done.extend(self.recent.pop_front());
+        }
+        let rank = |it: &Finding| (matches!(it.verdict, StoredVerdict::Undetermined(_)), it.record);
+        match self.recent.iter_mut().find(|it| it.call_id == finding.call_id) {
+            Some(same) if rank(&finding) < rank(same) => *same = finding,
+            Some(_) => {}
+            None => self.recent.push_back(finding),
+        }
+    }
+
+    fn lasts(&self, opt_out: &OptOut, at_ms: u64) -> bool {
+        at_ms < opt_out.until_ms
+            && !self.removals.iter().any(|(id, removed_ms)| *id == opt_out.id && *removed_ms <= at_ms)
+    }
+
+    fn finding(&self, record: RecordId, call: Call) -> Finding {
+        let (check, (opt_out, amendment)) = (self.check_of(&call), self.opt_out_of(&call));
+        let (day, verdict) = (words::day(call.at_ms), call.stored.verdict);
+        let has_expired_checks =
+            || self.expired.range(day.saturating_sub(Span::new().days(WINDOW_DAYS))..=day).next().is_some();
+        let clear_check = check.filter(|(_, check)| matches!(check.result, CheckResult::Clear(_)));
+        let federal_lists = [call.stored.federal_list, clear_check.and_then(|(_, check)| check.federal_list)];
+        let federal_age_days = federal_lists.into_iter().flatten().min().map(|list| list.age_days(call.at_ms));
+        // Before the history, checks may not have been recorded either.
+        let may_lack_check = || verdict == StoredVerdict::Undetermined(Doubt::BeforeHistory) || has_expired_checks();
+        let is_for_call = |it: &Check| {
+            it.at_ms + FOR_CALL_MS >= call.at_ms || (!it.call_id.is_none() && it.call_id == Hashed::of(&call.call_id))
+        };
+        let own_check = check.map(|(_, check)| check).filter(is_for_call);
+        let policy = call.stored.policy.finding(call.at_ms, own_check.map(|it| it.policy).unwrap_or_default());
+        let [enforces_hours, enforces_consent] = call.stored.policy.enforced();
+        let violation = match (check.map(|(_, check)| check.result), verdict) {
+            (None, _) if !may_lack_check() => Some(ViolationKind::Unchecked),
+            (Some(CheckResult::Listed), _) => Some(ViolationKind::Listed),
+            (Some(CheckResult::Unknown), _) => Some(ViolationKind::Unknown),
+            _ if opt_out == OptOutStatus::InForce => Some(ViolationKind::OptedOut),
+            (_, StoredVerdict::Listed(_)) => Some(ViolationKind::Listed),
+            _ if opt_out == OptOutStatus::Requested => Some(ViolationKind::AfterRequest),
+            // The legal limit applies whatever maximum age the registry has.
+            _ if verdict.is_stale() || federal_age_days > Some(MAX_LIST_AGE_DAYS.into()) => Some(ViolationKind::Stale),
+            (Some(CheckResult::Clear(Some(expiry_ms))), _) if call.at_ms >= expiry_ms => Some(ViolationKind::Stale),
+            (_, StoredVerdict::Unknown(_)) => Some(ViolationKind::Unknown),
+            _ if enforces_consent && policy.consent > Some(Compliance::Met) => Some(ViolationKind::NoConsent),
+            _ if enforces_hours && policy.hours > Some(Compliance::Met) => Some(ViolationKind::OutsideHours),
+            _ => None,
+        };
+        let conclusion = match (violation, verdict) {
+            (Some(kind), _) => Conclusion::Violation(kind),
+            (None, StoredVerdict::Undetermined(doubt)) => Conclusion::Undetermined(doubt),
+            (None, _) if check.is_none() => Conclusion::Undetermined(Doubt::ChecksExpired),
+            (None, _) => Conclusion::Compliant,
+        };
+        let (check, missing) = (check.map(|(record, _)| record), call.stored.missing);
+        Finding {
+            at_ms: call.at_ms,
+            record,
+            number: self.number,
+            call_id: call.call_id,
+            conclusion,
+            verdict,
+            check,
+            federal_age_days,
+            opt_out,
+            policy,
+            amendment,
+            missing,
+        }
+    }
+
+    /// The check that counts. The call's own does not if another found the number LISTED between it and the call.
+    fn check_of(&self, call: &Call) -> Option<(RecordId, Check)> {
+        let id = Hashed::of(&call.call_id);
+        let rank = |(record, check): &(RecordId, Check)| (check.at_ms.abs_diff(call.at_ms), Reverse(*record));
+        let nearer = |known: Option<(RecordId, Check)>, new| known.into_iter().chain([new]).min_by_key(rank);
+        let (mut own, mut other, mut before) = (None, None, None);
+        let in_window = self.checks.iter().rev().take_while(|(_, check)| call.at_ms <= check.at_ms + WINDOW_MS);
+        for &(record, check) in in_window.filter(|(_, check)| check.names.fit(call.names)) {
+            debug_assert!(check.at_ms <= call.at_ms + TOLERANCE_MS);
+            let (has_both_ids, is_before) = (!id.is_none() && !check.call_id.is_none(), check.at_ms <= call.at_ms);
+            let is_own = has_both_ids && check.call_id == id;
+            if is_own {
+                own = nearer(own, (record, check));
+            } else if is_before || !has_both_ids {
+                // A later check with another ID was made for a later call.
+                other = nearer(other, (record, check));
+                before = before.or(is_before.then_some((record, check)));
+            }
+            if is_before && (is_own || id.is_none()) {
+                break;
+            }
+        }
+        let Some(own) = own else { return other };
+        before.filter(|(_, it)| it.result == CheckResult::Listed && it.at_ms > own.1.at_ms).or(Some(own))
+    }
+
+    /// The stored status, or a stricter one that the log shows. That is an amendment if the opt-out was entered after the report.
+    fn opt_out_of(&self, call: &Call) -> (OptOutStatus, Option<(u64, RecordId)>) {
+        let stored = match call.stored {
+            stored if stored.verdict.is_opted_out() => OptOutStatus::InForce,
+            stored if stored.is_after_request => OptOutStatus::Requested,
+            _ => OptOutStatus::None,
+        };
+        let applies =
+            |it: &OptOut| it.requested_ms <= call.at_ms && it.names.fit(call.names) && self.lasts(it, call.at_ms);
+        let logged = self.opt_outs.iter().filter(|(_, it)| applies(it)).map(|(record, it)| {
+            let status = if it.from_ms <= call.at_ms { OptOutStatus::InForce } else { OptOutStatus::Requested };
+            (status, Reverse((it.entered_ms, *record)))
+        });
+        match logged.max().filter(|(status, _)| *status > stored) {
+            Some((status, Reverse(entry))) => {
+                (status, Some(entry).filter(|(entered_ms, _)| *entered_ms > call.stored.reported_ms))
+            }
+            None => (stored, None),
+        }
+    }
+}
+
+impl Finding {
+    /// Whether it belongs in a list.
+    pub fn is_in(&self, selection: Selection) -> bool {
+        match selection {
+            Selection::Violations => matches!(self.conclusion, Conclusion::Violation(_)),
+            Selection::Undetermined => matches!(self.conclusion, Conclusion::Undetermined(_)),
+            Selection::PolicyWarnings => self.policy.warnings().next().is_some(),
+        }
+    }
+
+    /// As the API shows it in a list.
+    pub fn shown(self, selection: Selection) -> v1::Violation {
+        let warnings = || self.policy.warnings().map(String::from).collect();
+        let (kind, reasons) = match self.conclusion {
+            Conclusion::Violation(kind @ (ViolationKind::OutsideHours | ViolationKind::NoConsent)) => {
+                (kind.as_str(), warnings())
+            }
+            _ if selection == Selection::PolicyWarnings => ("policy_warning", warnings()),
+            Conclusion::Violation(kind) => (kind.as_str(), self.verdict.reasons().map(String::from).collect()),
+            Conclusion::Undetermined(doubt) => ("undetermined", vec![doubt.as_str().into()]),
+            Conclusion::Compliant => ("", Vec::new()),
+        };
+        let (amended_at, amendment_record) =
+            self.amendment.map(|(ms, record)| (moment(ms).to_string(), record.to_string())).unwrap_or_default();
+        v1::Violation {
+            kind: kind.into(),
+            phone_number: format!("+{}", self.number),
+            called_at: moment(self.at_ms).to_string(),
+            call_id: self.call_id.into(),
+            call_record: self.record.to_string(),
+            check_record: self.check.map(|record| record.to_string()).unwrap_or_default(),
+            verdict: self.verdict.as_str().into(),
+            reasons,
+            amended_at,
+            amendment_record,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ViolationKind::{Listed, Stale, Unchecked, Unknown};
+    use super::*;
+    use crate::report::events::{Names, Stored};
+
+    const CALLED: u64 = 40 * 86_400_000;
+    const CLEAR: CheckResult = CheckResult::Clear(None);
+
+    fn call(at_ms: u64, call_id: &str, verdict: StoredVerdict) -> EventKind {
+        let stored = Stored {
+            verdict,
+            federal_list: None,
+            policy: Default::default(),
+            reported_ms: at_ms,
+            is_after_request: false,
+            missing: 0,
+        };
+        EventKind::Call(Box::new(Call { at_ms, call_id: call_id.into(), names: Names::of("Acme", ""), stored }))
+    }
+
+    fn findings(kinds: impl IntoIterator<Item = EventKind>) -> Vec<Finding> {
+        let mut events: Vec<_> =
+            kinds.into_iter().enumerate().map(|(row, kind)| Event::new(1, RecordId(1, row), kind)).collect();
+        events.sort();
+        let mut matcher = Matcher::default();
+        events.into_iter().for_each(|event| _ = matcher.take(event));
+        matcher.finish();
+        matcher.findings().collect()
+    }
+
+    /// The violation of the call `c` for the brand Acme. Each check has its time after the call, its call ID and its brand.
+    fn violation(checks: &[(i64, &str, &str, CheckResult)]) -> Option<ViolationKind> {
+        let checks = checks.iter().map(|&(after, id, brand, result)| {
+            EventKind::Check(Check {
+                at_ms: CALLED.saturating_add_signed(after),
+                call_id: Hashed::of(id),
+                names: Names::of(brand, ""),
+                result,
+                policy: Default::default(),
+                federal_list: None,
+            })
+        });
+        match findings(checks.chain([call(CALLED, "c", StoredVerdict::Clear)]))[0].conclusion {
+            Conclusion::Violation(kind) => Some(kind),
+            _ => None,
+        }
+    }
+
+    #[test]
+    fn the_nearest_fitting_check_decides() {
+        let (window, listed) = (-31 * 86_400_000, CheckResult::Listed);
+        for (at, (checks, expected)) in [
+            (vec![], Some(Unchecked)),
+            (vec![(-5, "", CLEAR)], None),
+            (vec![(window, "acme", CLEAR)], None),
+            (vec![(window - 1, "", CLEAR)], Some(Unchecked)),
+            (vec![(2_000, "", CLEAR)], None),
+            (vec![(2_001, "", CLEAR)], Some(Unchecked)),
+            (vec![(-5, "other", CLEAR)], Some(Unchecked)),
+            (vec![(-5, "", listed), (-9, "", CLEAR)], Some(Listed)),
+            (vec![(-9, "", listed), (-5, "", CLEAR), (9_000, "", listed)], None),
+            (vec![(-5, "", listed), (900, "", CLEAR)], Some(Listed)),
+            (vec![(-5, "", CheckResult::Unknown)], Some(Unknown)),
+            (vec![(-5, "", CheckResult::Clear(Some(CALLED)))], Some(Stale)),
+        ]
+        .into_iter()
+        .enumerate()
+        {
+            let checks: Vec<_> = checks.into_iter().map(|(after, brand, result)| (after, "", brand, result)).collect();
+            assert_eq!(violation(&checks), expected, "case {at}");
+        }
+    }
+
+    #[test]
+    fn the_check_with_the_id_of_a_call_decides_unless_a_later_one_before_the_call_is_listed() {
+        let listed = CheckResult::Listed;
+        for (at, (checks, expected)) in [
+            (vec![(-9_000, "c", CLEAR), (100, "", listed)], None),
+            (vec![(-9_000, "c", listed), (100, "", CLEAR)], Some(Listed)),
+            (vec![(-9_000, "c", listed), (-5, "d", CLEAR)], Some(Listed)),
+            (vec![(-9_000, "c", CLEAR), (-5, "d", CheckResult::Unknown)], None),
+            (vec![(-9_000, "c", CLEAR), (-5_000, "d", listed), (100, "", CLEAR)], Some(Listed)),
+            (vec![(-9_000, "d", listed), (-5, "c", CLEAR)], None),
+            (vec![(-9_000, "a scrub", CLEAR)], None),
+            (vec![(100, "d", CLEAR)], Some(Unchecked)),
+        ]
+        .into_iter()
+        .enumerate()
+        {
+            let checks: Vec<_> = checks.into_iter().map(|(after, id, result)| (after, id, "", result)).collect();
+            assert_eq!(violation(&checks), expected, "case {at}");
+        }
+    }
+
+    #[test]
+    fn a_call_that_is_reported_twice_is_one_and_keeps_its_first_verdict() {
+        let (unavailable, listed) = (StoredVerdict::Undetermined(Doubt::Unavailable), StoredVerdict::Listed(4));
+        let found = findings([
+            call(CALLED, "c", unavailable),
+            call(CALLED + 750, "c", listed),
+            call(CALLED, "c", StoredVerdict::Clear),
+            call(CALLED, "d", StoredVerdict::Clear),
+            call(CALLED + 1_750, "c", StoredVerdict::Clear),
+        ]);
+        assert_eq!(found.iter().map(|it| it.record.1).collect::<Vec<_>>(), [1, 3, 4]);
+    }
+}

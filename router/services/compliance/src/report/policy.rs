@@ -1,0 +1,140 @@
+//! Whether a reported call was outside the calling hours or lacked consent. Pure.
+//!
+//! The result that was stored with the call counts. But dialers tell a check more than their call logs have, so a call that was
+//! reported without an address, or without its kind, takes those facts from the check that was made for it.
+
+use dnc_audit::words::policy::*;
+use dnc_audit::words::time_of;
+use dnc_core::policy::{Compliance, Consent, Mode};
+use dnc_proof::facts::Outcome;
+use serde::{Deserialize, Serialize};
+
+use super::events::Hashed;
+
+/// How long after its `until` a check still shows that the hours are over. No night is shorter.
+const NIGHT_MS: u64 = 8 * 3_600_000;
+
+/// The policy details of a check's or a call's record.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct PolicyRecord {
+    hours: Option<PolicyResult>,
+    consent: Option<PolicyResult>,
+    /// For a check: the minute at which its hours result ends.
+    changes_at: u32,
+    location: Hashed,
+    required: u8,
+    recorded: u8,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+struct PolicyResult {
+    compliance: Compliance,
+    is_enforced: bool,
+    is_stated: bool,
+}
+
+/// The final results of a call. A policy that was not evaluated has none.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct PolicyFinding {
+    pub hours: Option<Compliance>,
+    pub consent: Option<Compliance>,
+}
+
+impl PolicyRecord {
+    pub fn of(outcome: &Outcome) -> Self {
+        let result = |name, mode, stated| {
+            let compliance = Compliance::ALL.iter().copied().find(|it| it.as_str() == outcome.detail(name))?;
+            let is_enforced = outcome.detail(mode) == Mode::Enforce.as_str();
+            Some(PolicyResult { compliance, is_enforced, is_stated: !outcome.detail(stated).is_empty() })
+        };
+        let level = |name| Consent::ALL.iter().position(|it| it.as_str() == outcome.detail(name)).unwrap_or(0) as u8;
+        let changes_ms = time_of(outcome, UNTIL).or_else(|| time_of(outcome, NEXT_ALLOWED));
+        Self {
+            hours: result(HOURS, HOURS_MODE, ADDRESS_STATED),
+            consent: result(CONSENT, CONSENT_MODE, KIND_STATED),
+            changes_at: changes_ms.and_then(|ms| u32::try_from(ms / 60_000).ok()).unwrap_or(u32::MAX),
+            location: Hashed::of(&[outcome.detail(PLACES), outcome.detail(TIME_ZONES)].concat()),
+            required: level(CONSENT_REQUIRED),
+            recorded: level(CONSENT_RECORDED),
+        }
+    }
+
+    /// Whether the hours, and whether consent, were enforced.
+    pub fn enforced(self) -> [bool; 2] {
+        [self.hours, self.consent].map(|result| result.is_some_and(|it| it.is_enforced))
+    }
+
+    /// The results of the call with this record. `check` is the one that was made for it, or the default.
+    pub fn finding(self, at_ms: u64, check: Self) -> PolicyFinding {
+        let changes_ms = u64::from(check.changes_at) * 60_000;
+        let hours = self.hours.map(|own| match check.hours.filter(|_| !own.is_stated).map(|it| it.compliance) {
+            // With the same location, only a rule or closure from after the check can make a difference.
+            Some(Compliance::Met)
+                if at_ms < changes_ms && (own.compliance, self.location) != (Compliance::Broken, check.location) =>
+            {
+                Compliance::Met
+            }
+            Some(Compliance::Met) if (changes_ms..changes_ms + NIGHT_MS).contains(&at_ms) => {
+                own.compliance.max(Compliance::Doubtful)
+            }
+            Some(Compliance::Broken) if at_ms < changes_ms => own.compliance.max(Compliance::Doubtful),
+            _ => own.compliance,
+        });
+        let consent = self.consent.map(|own| match check.consent.filter(|_| !own.is_stated) {
+            Some(_) if self.recorded >= check.required => Compliance::Met,
+            Some(_) => own.compliance.max(Compliance::Doubtful),
+            None => own.compliance,
+        });
+        PolicyFinding { hours, consent }
+    }
+}
+
+impl PolicyFinding {
+    /// The names of its warnings.
+    pub fn warnings(self) -> impl Iterator<Item = &'static str> {
+        let name = |compliance, doubtful, broken| match compliance? {
+            Compliance::Met => None,
+            Compliance::Doubtful => Some(doubtful),
+            Compliance::Broken => Some(broken),
+        };
+        let hours = name(self.hours, "possibly_outside_hours", "outside_hours");
+        hours.into_iter().chain(name(self.consent, "possibly_no_consent", "no_consent"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn record(details: &[(&str, &str)]) -> PolicyRecord {
+        PolicyRecord::of(&details.iter().fold(Outcome::of("call"), |outcome, (name, value)| outcome.with(name, value)))
+    }
+
+    fn warnings(call: &[(&str, &str)], minute: u64, check: &[(&str, &str)]) -> Vec<&'static str> {
+        record(call).finding(minute * 60_000, record(check)).warnings().collect()
+    }
+
+    #[test]
+    fn a_call_without_an_address_takes_that_of_its_check_while_the_checks_result_holds() {
+        let check = [(HOURS, "met"), (UNTIL, "1970-01-01T01:00:00Z"), (PLACES, "US-CA")];
+        let [late, fine] = ["broken", "met"].map(|result| [(HOURS, result), (PLACES, "US-NJ")]);
+        assert_eq!(warnings(&late, 59, &check), [""; 0]);
+        assert_eq!(warnings(&late, 60, &check), ["outside_hours"]);
+        assert_eq!(warnings(&fine, 60, &check), ["possibly_outside_hours"]);
+        assert_eq!(warnings(&[(HOURS, "broken"), (ADDRESS_STATED, "true")], 59, &check), ["outside_hours"]);
+        assert_eq!(
+            warnings(&[(HOURS, "broken"), (PLACES, "US-CA")], 59, &check),
+            ["outside_hours"],
+            "a closure since the check"
+        );
+    }
+
+    #[test]
+    fn a_call_without_a_kind_needs_the_consent_that_its_check_needed() {
+        let call = [(CONSENT, "doubtful"), (CONSENT_RECORDED, "express")];
+        let needing = |level| [(CONSENT, "met"), (CONSENT_REQUIRED, level)];
+        assert_eq!(warnings(&call, 0, &needing("express")), [""; 0]);
+        assert_eq!(warnings(&call, 0, &needing("written")), ["possibly_no_consent"]);
+        assert_eq!(warnings(&[(CONSENT, "broken"), (KIND_STATED, "true")], 0, &needing("none")), ["no_consent"]);
+    }
+}

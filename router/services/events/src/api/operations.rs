@@ -1,0 +1,134 @@
+//! Subscriptions, webhooks and the review of text replies.
+
+use dnc_api::grpc::Responses;
+use dnc_api::{Call, Result};
+use dnc_core::ids::TenantId;
+use dnc_proto::v1;
+use futures::StreamExt;
+
+use crate::EventsApi;
+use crate::api::subscriber::Subscriber;
+
+impl EventsApi {
+    pub(crate) async fn subscribe(
+        &self,
+        call: &Call,
+        tenant: TenantId,
+        request: v1::SubscribeRequest,
+    ) -> Result<Responses<v1::Event>> {
+        let subscriber = Subscriber::new(&self.events, call, tenant, "grpc")?;
+        Ok(subscriber.stream(&request).await?.map(v1::Event::from).map(Ok).boxed())
+    }
+
+    pub(crate) async fn get_events_info(&self, call: &Call, _: v1::GetEventsInfoRequest) -> Result<v1::EventsInfo> {
+        Ok(self.events.info(&call.principal()?))
+    }
+
+    pub(crate) async fn create_webhook(
+        &self,
+        _: &Call,
+        tenant: TenantId,
+        request: v1::CreateWebhookRequest,
+    ) -> Result<v1::CreatedWebhook> {
+        Ok(self.webhooks.create(tenant, request).await?)
+    }
+
+    pub(crate) async fn list_webhooks(
+        &self,
+        _: &Call,
+        tenant: TenantId,
+        _: v1::ListWebhooksRequest,
+    ) -> Result<v1::ListWebhooksResponse> {
+        Ok(self.webhooks.list(tenant).await?)
+    }
+
+    pub(crate) async fn update_webhook(
+        &self,
+        _: &Call,
+        tenant: TenantId,
+        request: v1::UpdateWebhookRequest,
+    ) -> Result<v1::CreatedWebhook> {
+        Ok(self.webhooks.update(tenant, request).await?)
+    }
+
+    pub(crate) async fn list_deliveries(
+        &self,
+        _: &Call,
+        tenant: TenantId,
+        request: v1::ListDeliveriesRequest,
+    ) -> Result<v1::DeliveryLog> {
+        Ok(self.webhooks.log(tenant, &request.name).await?)
+    }
+
+    pub(crate) async fn skip_events(
+        &self,
+        _: &Call,
+        tenant: TenantId,
+        request: v1::SkipEventsRequest,
+    ) -> Result<v1::Webhook> {
+        Ok(self.webhooks.skip(tenant, request).await?)
+    }
+
+    pub(crate) async fn replay_events(
+        &self,
+        _: &Call,
+        tenant: TenantId,
+        request: v1::ReplayEventsRequest,
+    ) -> Result<v1::Webhook> {
+        Ok(self.webhooks.replay(tenant, request).await?)
+    }
+
+    pub(crate) async fn resync_webhook(
+        &self,
+        _: &Call,
+        tenant: TenantId,
+        request: v1::ResyncWebhookRequest,
+    ) -> Result<v1::Webhook> {
+        Ok(self.webhooks.resync(tenant, request.name).await?)
+    }
+
+    pub(crate) async fn test_webhook(
+        &self,
+        _: &Call,
+        tenant: TenantId,
+        request: v1::TestWebhookRequest,
+    ) -> Result<v1::DeliveryAttempt> {
+        Ok(self.webhooks.test(tenant, &request.name).await?)
+    }
+
+    pub(crate) async fn delete_webhook(
+        &self,
+        _: &Call,
+        tenant: TenantId,
+        request: v1::DeleteWebhookRequest,
+    ) -> Result<v1::DeleteWebhookResponse> {
+        Ok(self.webhooks.delete(tenant, request.name).await?)
+    }
+
+    pub(crate) async fn list_reviews(
+        &self,
+        _: &Call,
+        tenant: TenantId,
+        request: v1::ListReviewsRequest,
+    ) -> Result<v1::Reviews> {
+        Ok(self.reviews.list(tenant, request).await?)
+    }
+
+    pub(crate) async fn confirm_reviews(
+        &self,
+        call: &Call,
+        tenant: TenantId,
+        request: v1::ResolveReviewsRequest,
+    ) -> Result<v1::ResolvedReviews> {
+        Ok(self.reviews.resolve(tenant, call.attributed(request), true).await?)
+    }
+
+    pub(crate) async fn dismiss_reviews(
+        &self,
+        call: &Call,
+        tenant: TenantId,
+        request: v1::ResolveReviewsRequest,
+    ) -> Result<v1::ResolvedReviews> {
+        Ok(self.reviews.resolve(tenant, call.attributed(request), false).await?)
+    }
+}

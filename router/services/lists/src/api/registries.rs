@@ -1,0 +1,88 @@
+//! Registries and their versions.
+
+use dnc_api::grpc::{Requests, Responses, with_progress};
+use dnc_api::{Call, Result};
+use dnc_core::ids::VersionId;
+use dnc_proto::v1;
+
+use crate::api::messages::{self, Detail};
+use crate::registries::Found;
+use crate::{ListsApi, import};
+
+impl ListsApi {
+    pub(crate) async fn create_registry(&self, _: &Call, request: v1::CreateRegistryRequest) -> Result<v1::Registry> {
+        Ok(message(&self.registries.create(request).await?))
+    }
+
+    pub(crate) async fn get_registry(&self, _: &Call, request: v1::GetRegistryRequest) -> Result<v1::Registry> {
+        Ok(message(&self.registries.get(&request.registry).await?))
+    }
+
+    pub(crate) async fn update_registry(&self, _: &Call, request: v1::UpdateRegistryRequest) -> Result<v1::Registry> {
+        Ok(message(&self.registries.update(request).await?))
+    }
+
+    pub(crate) async fn retire_registry(&self, _: &Call, request: v1::RetireRegistryRequest) -> Result<v1::Registry> {
+        let before = message(&self.registries.get(&request.registry).await?);
+        let mut retired = message(&self.registries.retire(&request.registry).await?);
+        if before.state != retired.state && before.numbers > 0 {
+            retired.notes.insert(0, format!("numbers no longer listed by {}: {}", before.name, before.numbers));
+        }
+        Ok(retired)
+    }
+
+    pub(crate) async fn list_registries(
+        &self,
+        _: &Call,
+        _: v1::ListRegistriesRequest,
+    ) -> Result<v1::ListRegistriesResponse> {
+        Ok(messages::registries(&self.registries.list().catalog))
+    }
+
+    pub(crate) async fn import(
+        &self,
+        _: &Call,
+        parts: Requests<v1::ImportRequest>,
+    ) -> Result<Responses<v1::ImportEvent>> {
+        let (slot, imports) = (self.imports.slot()?, self.imports.clone());
+        Ok(with_progress(async move |events| {
+            let result = imports.run(slot, parts, import::Progress::new(events)).await.map_err(super::import_error)?;
+            Ok(v1::ImportEvent { event: Some(v1::import_event::Event::Result(result)) })
+        }))
+    }
+
+    pub(crate) async fn list_versions(
+        &self,
+        call: &Call,
+        request: v1::ListVersionsRequest,
+    ) -> Result<v1::ListVersionsResponse> {
+        let known = call.cluster.known();
+        let registry = known.catalog.registry_named(&request.registry).ok_or(import::Error::UnknownRegistry)?;
+        Ok(messages::versions(registry, known.catalog.revision))
+    }
+
+    pub(crate) async fn activate_version(
+        &self,
+        call: &Call,
+        request: v1::ActivateVersionRequest,
+    ) -> Result<v1::ActivateVersionResponse> {
+        let version = VersionId(request.version);
+        let done =
+            self.imports.activate(&request.registry, version, request.force).await.map_err(super::import_error)?;
+        Ok(messages::activated(&call.cluster.known().catalog, done))
+    }
+
+    pub(crate) async fn rollback_registry(
+        &self,
+        call: &Call,
+        request: v1::RollbackRegistryRequest,
+    ) -> Result<v1::ActivateVersionResponse> {
+        let from = (request.from > 0).then_some(VersionId(request.from));
+        let done = self.imports.roll_back(&request.registry, from).await.map_err(super::import_error)?;
+        Ok(messages::activated(&call.cluster.known().catalog, done))
+    }
+}
+
+fn message(found: &Found) -> v1::Registry {
+    messages::registry(&found.known.catalog, found.registry(), Detail::Whole)
+}

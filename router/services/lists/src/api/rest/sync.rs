@@ -1,0 +1,130 @@
+//! The routes that start syncs. Their status depends on whether the syncs have finished.
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::State;
+use axum::http::StatusCode;
+use dnc_api::Call;
+use dnc_api::rest::{NamePath, Params, Problem, RegistryPath, parameter_problem};
+use dnc_core::failure::Invalid;
+use dnc_proto::v1;
+use serde::Deserialize;
+use utoipa::IntoParams;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use crate::ListsApi;
+
+/// The longest that a start waits for an end, seconds; as long as [`crate::sync`] does.
+const MAX_WAIT: u16 = 10;
+
+/// Parameters of a start.
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(deny_unknown_fields)]
+pub struct StartParams {
+    /// How long to wait for the sync to finish, in seconds.
+    #[serde(default)]
+    #[param(maximum = 10)]
+    wait: u16,
+}
+
+/// The routes.
+pub fn routes() -> OpenApiRouter<Arc<ListsApi>> {
+    OpenApiRouter::new().routes(routes!(start)).routes(routes!(federal)).routes(routes!(state))
+}
+
+/// Starts a sync, which downloads and imports a registry's lists.
+#[utoipa::path(
+    post,
+    path = "/api/v1/dnc/registries/{id}/sync",
+    operation_id = "start_sync",
+    tag = "import",
+    params(RegistryPath, StartParams),
+    responses(
+        (status = 200, description = "The sync finished within `wait`.", body = v1::StartedSync),
+        (status = 202, description = "The sync is running.", body = v1::StartedSync),
+        (status = 404, description = "Registry not found."),
+        (status = 409, description = "The registry has no source, is not active, or is already syncing."),
+    )
+)]
+pub async fn start(
+    State(api): State<Arc<ListsApi>>,
+    call: Call,
+    NamePath(registry): NamePath,
+    Params(params): Params<StartParams>,
+) -> Result<(StatusCode, Json<Option<v1::StartedSync>>), Problem> {
+    let asked = v1::StartSyncRequest { registry, ..waiting(&params)? };
+    let answer = api.start_sync(&call, asked).await.map_err(parameter_problem)?;
+    Ok((status(&answer), Json(answer.started.into_iter().next())))
+}
+
+/// Starts a sync of all federal registries that have a source.
+#[utoipa::path(
+    post,
+    path = "/api/v1/dnc/sync/federal",
+    operation_id = "start_federal_syncs",
+    tag = "import",
+    params(StartParams),
+    responses(
+        (status = 200, description = "All syncs finished within `wait`, or none was started.", body = v1::StartSyncResponse),
+        (status = 202, description = "Some syncs are still running.", body = v1::StartSyncResponse),
+        (status = 404, description = "No matching registry was found."),
+    )
+)]
+pub async fn federal(
+    State(api): State<Arc<ListsApi>>,
+    call: Call,
+    Params(params): Params<StartParams>,
+) -> Result<(StatusCode, Json<v1::StartSyncResponse>), Problem> {
+    all(&api, &call, v1::StartSyncRequest { r#type: "federal".into(), ..waiting(&params)? }).await
+}
+
+/// Starts a sync of all of a state's registries that have a source.
+#[utoipa::path(
+    post,
+    path = "/api/v1/dnc/sync/state/{state}",
+    operation_id = "start_state_syncs",
+    tag = "import",
+    params(
+        ("state" = String, Path, description = "The state, as in the registries' `jurisdiction` \
+            setting.", min_length = 1),
+        StartParams,
+    ),
+    responses(
+        (status = 200, description = "All syncs finished within `wait`, or none was started.", body = v1::StartSyncResponse),
+        (status = 202, description = "Some syncs are still running.", body = v1::StartSyncResponse),
+        (status = 404, description = "No matching registry was found."),
+    )
+)]
+pub async fn state(
+    State(api): State<Arc<ListsApi>>,
+    call: Call,
+    NamePath(jurisdiction): NamePath,
+    Params(params): Params<StartParams>,
+) -> Result<(StatusCode, Json<v1::StartSyncResponse>), Problem> {
+    all(&api, &call, v1::StartSyncRequest { r#type: "state".into(), jurisdiction, ..waiting(&params)? }).await
+}
+
+async fn all(
+    api: &ListsApi,
+    call: &Call,
+    asked: v1::StartSyncRequest,
+) -> Result<(StatusCode, Json<v1::StartSyncResponse>), Problem> {
+    let answer = api.start_sync(call, asked).await.map_err(parameter_problem)?;
+    Ok((status(&answer), Json(answer)))
+}
+
+#[allow(clippy::result_large_err)] // What REST answers with; it is made once for a request.
+fn waiting(params: &StartParams) -> Result<v1::StartSyncRequest, Problem> {
+    if params.wait > MAX_WAIT {
+        return Err(Problem::in_parameters(Invalid::new("wait", format!("must be 0 to {MAX_WAIT}"))));
+    }
+    Ok(v1::StartSyncRequest { wait_ms: u32::from(params.wait) * 1_000, ..v1::StartSyncRequest::default() })
+}
+
+fn status(answer: &v1::StartSyncResponse) -> StatusCode {
+    let ended = answer.started.iter().all(|started| started.ended.is_some());
+    if ended { StatusCode::OK } else { StatusCode::ACCEPTED }
+}

@@ -1,0 +1,46 @@
+//! The gRPC and REST API of cluster operations and findings.
+
+mod operations;
+mod rest;
+
+use std::sync::Arc;
+
+use dnc_api::grpc::Methods;
+use dnc_api::rest::Routes;
+use dnc_api::{Context, Service, Task};
+use dnc_audit::Audit;
+use dnc_backup::Backups;
+use dnc_events::webhooks::Webhooks;
+
+use crate::Operators;
+
+dnc_proto::handlers!(operate, OperateApi);
+dnc_api::from_failures!(crate::Error);
+
+/// The router service for cluster operations and findings.
+pub struct OperateApi {
+    /// Cluster status and plans.
+    pub operators: Operators,
+    /// For findings about the audit log.
+    pub audit: Audit,
+    /// For findings about backups.
+    pub backups: Backups,
+    /// For findings about webhooks.
+    pub webhooks: Webhooks,
+}
+
+impl Service for OperateApi {
+    fn rest(self: Arc<Self>, routes: &mut Routes) {
+        handlers::rest(&self, routes);
+        routes.brief.push(rest::routes().with_state(Arc::clone(&self)));
+        routes.keyed.push(rest::keyed_routes().with_state(Arc::clone(&self)));
+    }
+
+    fn grpc(self: Arc<Self>, methods: &mut Methods) {
+        handlers::grpc(&self, methods);
+    }
+
+    fn tasks(&self, context: &Context) -> Vec<Task> {
+        vec![Box::pin(self.operators.clone().measure_zones(context.stop.clone()))]
+    }
+}

@@ -1,0 +1,134 @@
+//! Cluster administration and findings.
+
+use std::sync::Arc;
+
+use dnc_api::{Call, Result};
+use dnc_core::tenant::DEFAULT_TENANT_ID;
+use dnc_proto::v1;
+
+use crate::OperateApi;
+use crate::findings::{self, Facts};
+
+impl OperateApi {
+    pub(crate) async fn get_cluster_status(
+        &self,
+        call: &Call,
+        _: v1::GetClusterStatusRequest,
+    ) -> Result<v1::ClusterStatus> {
+        let status = self.operators.status(call.is_ready()).await;
+        let findings = self.findings(call, &status, false).await?.findings;
+        Ok(v1::ClusterStatus { findings, ..status })
+    }
+
+    pub(crate) async fn list_findings(&self, call: &Call, _: v1::ListFindingsRequest) -> Result<v1::Findings> {
+        let status = match call.principal()?.tenant {
+            None => Arc::new(self.operators.status(call.is_ready()).await),
+            Some(_) => self.operators.recent_status(call.is_ready()).await,
+        };
+        self.findings(call, &status, true).await
+    }
+
+    async fn findings(&self, call: &Call, status: &v1::ClusterStatus, with_problems: bool) -> Result<v1::Findings> {
+        let by = call.principal()?;
+        let audit = async {
+            // Until then the log is not open, which is no fault.
+            if by.tenant.is_none() && call.is_ready() { self.audit.status(DEFAULT_TENANT_ID).await.ok() } else { None }
+        };
+        let (audit, webhooks) = tokio::join!(audit, self.webhooks.list_all());
+        let facts = Facts {
+            catalog: &call.cluster.known().catalog,
+            problems: if with_problems { &status.problems } else { &[] },
+            members: &status.members,
+            audit: audit.as_ref(),
+            backup: &self.backups.status(),
+            webhooks: &webhooks,
+            today: dnc_clock::today(),
+            now_ms: dnc_clock::now_ms(),
+        };
+        Ok(findings::list(&facts, &by))
+    }
+
+    pub(crate) async fn confirm_clock(&self, _: &Call, request: v1::ConfirmClockRequest) -> Result<v1::ConfirmedClock> {
+        Ok(self.operators.confirm_clock(request).await?)
+    }
+
+    pub(crate) async fn list_nodes(&self, _: &Call, _: v1::ListNodesRequest) -> Result<v1::ClusterNodes> {
+        Ok(self.operators.nodes().await)
+    }
+
+    pub(crate) async fn list_shards(&self, _: &Call, _: v1::ListShardsRequest) -> Result<v1::ClusterShards> {
+        Ok(self.operators.shards().await)
+    }
+
+    pub(crate) async fn preview_plan(&self, _: &Call, request: v1::PreviewPlanRequest) -> Result<v1::PlanPreview> {
+        Ok(self.operators.preview(request).await?)
+    }
+
+    pub(crate) async fn apply_plan(&self, _: &Call, request: v1::ApplyPlanRequest) -> Result<v1::PlanStarted> {
+        Ok(self.operators.apply(request).await?)
+    }
+
+    pub(crate) async fn drain_node(&self, _: &Call, request: v1::DrainNodeRequest) -> Result<v1::PlanStarted> {
+        Ok(self.operators.drain(request).await?)
+    }
+
+    pub(crate) async fn recommission_node(
+        &self,
+        _: &Call,
+        request: v1::RecommissionNodeRequest,
+    ) -> Result<v1::ClusterNode> {
+        Ok(self.operators.recommission(request).await?)
+    }
+
+    pub(crate) async fn replace_node(&self, _: &Call, request: v1::ReplaceNodeRequest) -> Result<v1::PlanStarted> {
+        Ok(self.operators.replace(request).await?)
+    }
+
+    pub(crate) async fn retire_node(&self, _: &Call, request: v1::RetireNodeRequest) -> Result<v1::NodeRetired> {
+        Ok(self.operators.retire(request).await?)
+    }
+
+    pub(crate) async fn replace_voter(&self, _: &Call, request: v1::ReplaceVoterRequest) -> Result<v1::VoterReplaced> {
+        Ok(self.operators.replace_voter(request).await?)
+    }
+
+    pub(crate) async fn add_voter(&self, _: &Call, request: v1::AddVoterRequest) -> Result<v1::VoterAdded> {
+        Ok(self.operators.add_voter(request).await?)
+    }
+
+    pub(crate) async fn remove_voter(&self, _: &Call, request: v1::RemoveVoterRequest) -> Result<v1::VoterRemoved> {
+        Ok(self.operators.remove_voter(request).await?)
+    }
+
+    pub(crate) async fn cancel_plan(&self, _: &Call, request: v1::CancelPlanRequest) -> Result<v1::PlanProgress> {
+        Ok(self.operators.cancel(request).await?)
+    }
+
+    pub(crate) async fn get_plan_history(&self, _: &Call, _: v1::GetPlanHistoryRequest) -> Result<v1::PlanHistory> {
+        Ok(self.operators.history().await)
+    }
+
+    pub(crate) async fn preview_recovery(
+        &self,
+        _: &Call,
+        _: v1::PreviewRecoveryRequest,
+    ) -> Result<v1::RecoveryPreview> {
+        Ok(self.operators.preview_recovery().await?)
+    }
+
+    pub(crate) async fn recover_shards(&self, _: &Call, request: v1::RecoverShardsRequest) -> Result<v1::Recovery> {
+        Ok(self.operators.recover(request).await?)
+    }
+
+    pub(crate) async fn explain(&self, _: &Call, request: v1::ExplainRequest) -> Result<v1::Explanation> {
+        Ok(self.operators.explain(request).await?)
+    }
+
+    pub(crate) async fn get_upgrade(&self, _: &Call, _: v1::GetUpgradeRequest) -> Result<v1::ClusterUpgrade> {
+        Ok(self.operators.upgrade().await)
+    }
+
+    pub(crate) async fn hold_level(&self, _: &Call, request: v1::HoldLevelRequest) -> Result<v1::ClusterUpgrade> {
+        Ok(self.operators.hold_level(request).await?)
+    }
+}

@@ -1,0 +1,99 @@
+//! Cluster routes whose input differs from the RPC's request message.
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::State;
+use axum::http::StatusCode;
+use dnc_api::Call;
+use dnc_api::rest::{KeyHeader, NamePath, OptionalBody, Params, PhoneText, Problem, WriteId, body_problem};
+use dnc_core::failure::{Failure, Invalid};
+use dnc_proto::v1;
+use dnc_proto::v1::explain_request::What;
+use serde::Deserialize;
+use utoipa::IntoParams;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use crate::OperateApi;
+
+/// What is to be explained: one of these.
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(deny_unknown_fields)]
+pub struct WhyParams {
+    /// Explain the shard that stores this phone number.
+    #[param(value_type = Option<PhoneText>, nullable = false)]
+    phone_number: Option<String>,
+    /// Explain this shard.
+    #[param(nullable = false)]
+    shard: Option<u32>,
+    /// Explain this node.
+    #[param(nullable = false)]
+    node: Option<u64>,
+}
+
+/// The routes.
+pub fn routes() -> OpenApiRouter<Arc<OperateApi>> {
+    OpenApiRouter::new().routes(routes!(why))
+}
+
+/// The routes that take an `Idempotency-Key`.
+pub fn keyed_routes() -> OpenApiRouter<Arc<OperateApi>> {
+    OpenApiRouter::new().routes(routes!(drain))
+}
+
+/// Moves all replicas and leaderships off a node. Rejected immediately if no other node can take them.
+#[utoipa::path(
+    post,
+    path = "/api/v1/cluster/nodes/{id}/drain",
+    operation_id = "drain_node",
+    tag = "cluster",
+    params(("id" = u64, Path, description = "The node ID."), KeyHeader),
+    request_body = Option<v1::ApplyPlanRequest>,
+    responses(
+        (status = 202, description = "The plan is in progress.", body = v1::PlanStarted),
+        (status = 404, description = "Node not found.")
+    )
+)]
+pub async fn drain(
+    State(api): State<Arc<OperateApi>>,
+    call: Call,
+    NamePath(node): NamePath,
+    id: WriteId,
+    OptionalBody(asked): OptionalBody<v1::ApplyPlanRequest>,
+) -> Result<(StatusCode, Json<v1::PlanStarted>), Problem> {
+    let node = node.parse().map_err(|_| Problem::field("id", &Invalid::new("id", "must be a numeric node ID")))?;
+    let request_id = id.named(&asked.request_id).map_err(Problem::in_body)?;
+    let started = api.drain_node(&call, v1::DrainNodeRequest { node, throttle: asked.throttle, request_id }).await;
+    Ok((StatusCode::ACCEPTED, Json(started.map_err(|why| body_problem(why, &[]))?)))
+}
+
+/// Explains the state of a shard, a node or a phone number's shard, and what to do about it.
+#[utoipa::path(
+    get,
+    path = "/api/v1/cluster/why",
+    operation_id = "explain",
+    tag = "cluster",
+    params(WhyParams),
+    responses(
+        (status = 200, description = "The explanation.", body = v1::Explanation),
+        (status = 404, description = "Shard or node not found.")
+    )
+)]
+pub async fn why(
+    State(api): State<Arc<OperateApi>>,
+    call: Call,
+    Params(params): Params<WhyParams>,
+) -> Result<Json<v1::Explanation>, Problem> {
+    let what = match (params.phone_number, params.shard, params.node) {
+        (Some(number), None, None) => What::PhoneNumber(number),
+        (None, Some(shard), None) => What::Shard(shard),
+        (None, None, Some(node)) => What::Node(node),
+        _ => return Err(Problem::malformed("specify exactly one of phone_number, shard and node")),
+    };
+    api.explain(&call, v1::ExplainRequest { what: Some(what) }).await.map(Json).map_err(|why| match why.0.invalid() {
+        Some(invalid) if invalid.field == "phone_number" => Problem::not_a_number("phone_number", &invalid.detail),
+        _ => body_problem(why, &[]),
+    })
+}

@@ -1,0 +1,41 @@
+//! The RPCs of `UploadService`.
+
+use dnc_api::grpc::Requests;
+use dnc_api::{Call, Result, header_and_file};
+use dnc_core::ids::TenantId;
+use dnc_proto::v1;
+use futures::StreamExt;
+
+use crate::OptOutsApi;
+
+impl OptOutsApi {
+    pub(crate) async fn upload_suppressions(
+        &self,
+        call: &Call,
+        tenant: TenantId,
+        mut parts: Requests<v1::UploadSuppressionsRequest>,
+    ) -> Result<v1::UploadResult> {
+        let (header, file) = header_and_file!(call, parts, upload_suppressions_request);
+        Ok(self.suppressions.upload(tenant, call.attributed(header), file).await?)
+    }
+
+    pub(crate) async fn upload_removals(
+        &self,
+        call: &Call,
+        tenant: TenantId,
+        mut parts: Requests<v1::UploadRemovalsRequest>,
+    ) -> Result<v1::UploadResult> {
+        let (header, file) = header_and_file!(call, parts, upload_removals_request);
+        Ok(self.suppressions.upload_removals(tenant, call.attributed(header), file).await?)
+    }
+
+    pub(crate) async fn upload_exemptions(
+        &self,
+        call: &Call,
+        tenant: TenantId,
+        mut parts: Requests<v1::UploadExemptionsRequest>,
+    ) -> Result<v1::UploadResult> {
+        let (header, file) = header_and_file!(call, parts, upload_exemptions_request);
+        Ok(self.exemptions.upload(tenant, call.attributed(header), file).await?)
+    }
+}

@@ -1,0 +1,49 @@
+//! The gRPC and REST API of opt-outs, exemptions and rules.
+
+mod grpc;
+mod operations;
+mod rest;
+mod rules;
+
+use std::sync::Arc;
+
+use dnc_api::grpc::Methods;
+use dnc_api::rest::Routes;
+use dnc_api::{Context, Service, Task};
+
+use crate::exempt::Exemptions;
+use crate::rules::Rules;
+use crate::suppress::Suppressions;
+
+dnc_proto::handlers!(optouts, OptOutsApi);
+dnc_api::from_failures!(crate::suppress::Error, crate::exempt::Error, crate::rules::Error);
+
+/// The router service for opt-outs, exemptions and rules.
+pub struct OptOutsApi {
+    /// The internal DNC lists.
+    pub suppressions: Suppressions,
+    /// Business relationships and consent.
+    pub exemptions: Exemptions,
+    /// Blocking patterns.
+    pub rules: Rules,
+}
+
+impl Service for OptOutsApi {
+    fn rest(self: Arc<Self>, routes: &mut Routes) {
+        handlers::rest(&self, routes);
+        routes.keyed.push(rest::batches::routes().with_state(Arc::clone(&self)));
+        routes.long.push(rest::transfers::long_routes().with_state(Arc::clone(&self)));
+        routes.long.push(rest::uploads::routes().with_state(Arc::clone(&self)));
+    }
+
+    fn grpc(self: Arc<Self>, methods: &mut Methods) {
+        handlers::grpc(&self, methods);
+    }
+
+    fn tasks(&self, context: &Context) -> Vec<Task> {
+        vec![
+            Box::pin(crate::sweep::run(context.cluster.clone(), dnc_clock::process(), context.stop.clone())),
+            Box::pin(crate::rules::count(context.cluster.cache().clone(), context.stop.clone())),
+        ]
+    }
+}

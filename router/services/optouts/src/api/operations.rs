@@ -1,0 +1,102 @@
+//! Opt-outs and exemptions. Bulk writes have a different response in each API: see `grpc/batches.rs` and `rest/batches.rs`.
+
+use dnc_api::{Call, Result};
+use dnc_core::ids::TenantId;
+use dnc_proto::v1;
+
+use crate::OptOutsApi;
+
+impl OptOutsApi {
+    pub(crate) async fn add_suppression(
+        &self,
+        call: &Call,
+        tenant: TenantId,
+        request: v1::AddSuppressionRequest,
+    ) -> Result<v1::AddSuppressionResponse> {
+        Ok(self.suppressions.add(tenant, call.attributed(request)).await?.into())
+    }
+
+    pub(crate) async fn remove_suppression(
+        &self,
+        call: &Call,
+        tenant: TenantId,
+        request: v1::RemoveSuppressionRequest,
+    ) -> Result<v1::RemoveSuppressionResponse> {
+        Ok(self.suppressions.remove(tenant, call.attributed(request)).await?.into())
+    }
+
+    pub(crate) async fn verify_suppression(
+        &self,
+        _: &Call,
+        tenant: TenantId,
+        request: v1::VerifySuppressionRequest,
+    ) -> Result<v1::VerifySuppressionResponse> {
+        Ok(self.suppressions.verify(tenant, request).await?.into())
+    }
+
+    pub(crate) async fn search_suppressions(
+        &self,
+        _: &Call,
+        tenant: TenantId,
+        request: v1::SearchSuppressionsRequest,
+    ) -> Result<v1::SearchSuppressionsResponse> {
+        Ok(self.suppressions.search(tenant, &request).await?)
+    }
+
+    pub(crate) async fn erase_number(
+        &self,
+        _: &Call,
+        tenant: TenantId,
+        request: v1::EraseNumberRequest,
+    ) -> Result<v1::EraseNumberResponse> {
+        Ok(self.suppressions.erase(tenant, request).await?)
+    }
+
+    pub(crate) async fn grant_exemption(
+        &self,
+        call: &Call,
+        tenant: TenantId,
+        request: v1::GrantExemptionRequest,
+    ) -> Result<v1::Exemption> {
+        Ok(self.exemptions.grant(tenant, call.attributed(request)).await?)
+    }
+
+    pub(crate) async fn revoke_exemption(
+        &self,
+        call: &Call,
+        tenant: TenantId,
+        request: v1::RevokeExemptionRequest,
+    ) -> Result<v1::RevokeExemptionResponse> {
+        let revoked = self.exemptions.revoke(tenant, call.attributed(request)).await?;
+        let mut notes = Vec::new();
+        if revoked.revoked == 0 && call.principal()?.tenant.is_none() {
+            let own = dnc_api::messages::tenant_name(&call.cluster.known().catalog, tenant);
+            let others = self.exemptions.exempt_tenants(revoked.number).await.into_iter().filter(|name| *name != own);
+            notes.extend(
+                others.map(|name| {
+                    format!("tenant {name} has an exemption for this number; to revoke it, name that tenant")
+                }),
+            );
+        }
+        Ok(v1::RevokeExemptionResponse { notes, ..revoked.into() })
+    }
+
+    pub(crate) async fn list_exemptions(
+        &self,
+        _: &Call,
+        tenant: TenantId,
+        request: v1::ListExemptionsRequest,
+    ) -> Result<v1::ListExemptionsResponse> {
+        let (number, exemptions) = self.exemptions.list(tenant, &request.phone_number).await?;
+        Ok(v1::ListExemptionsResponse { phone_number: number.to_string(), exemptions })
+    }
+
+    pub(crate) async fn search_exemptions(
+        &self,
+        _: &Call,
+        tenant: TenantId,
+        request: v1::SearchExemptionsRequest,
+    ) -> Result<v1::SearchExemptionsResponse> {
+        Ok(self.exemptions.search(tenant, &request).await?)
+    }
+}

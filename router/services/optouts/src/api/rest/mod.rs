@@ -1,0 +1,5 @@
+//! Hand-written REST handlers.
+
+pub mod batches;
+pub mod transfers;
+pub mod uploads;

@@ -1,0 +1,122 @@
+//! Uploads of opt-out, removal and exemption files.
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{HeaderMap, StatusCode};
+use dnc_api::Call;
+use dnc_api::rest::{Params, Problem, Tenant, TenantHeader, parameter_problem};
+use dnc_api::upload::{chunks, receive, response};
+use dnc_proto::v1;
+use futures::TryStreamExt;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use crate::OptOutsApi;
+
+pub fn routes() -> OpenApiRouter<Arc<OptOutsApi>> {
+    OpenApiRouter::new()
+        .routes(routes!(upload_suppressions))
+        .routes(routes!(upload_removals))
+        .routes(routes!(upload_exemptions))
+}
+
+/// Adds the numbers in a file to the internal DNC list.
+///
+/// The body is the file: CSV or other delimited text, an Excel workbook, JSON, or one of these compressed. It is validated
+/// before anything is changed.
+#[utoipa::path(
+    post,
+    path = "/api/v1/dnc/suppression/upload",
+    operation_id = "upload_suppressions",
+    tag = "suppression",
+    params(v1::UploadSuppressionsHeader, TenantHeader),
+    request_body(content((inline(dnc_api::rest::Binary) = "application/octet-stream"))),
+    responses(
+        (status = 200, description = "The file was applied, or the result of a dry run.", body = v1::UploadResult),
+        (status = 207, description = "Some rows were rejected.", body = v1::UploadResult),
+        (status = 409, description = "The registry is loaded from list files, or accepts no new entries."),
+    )
+)]
+pub async fn upload_suppressions(
+    State(api): State<Arc<OptOutsApi>>,
+    call: Call,
+    Tenant(tenant): Tenant,
+    Params(header): Params<v1::UploadSuppressionsHeader>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<(StatusCode, Json<v1::UploadResult>), Problem> {
+    let file = receive(&call, &header.file_name, header.default_country, chunks(&headers, body)?).await;
+    api.suppressions
+        .upload(tenant, call.attributed(header), file.map_err(parameter_problem)?)
+        .await
+        .map(response)
+        .map_err(Problem::in_parameters)
+}
+
+/// Removes the opt-outs of the numbers in a file.
+///
+/// The body is the file: CSV or other delimited text, an Excel workbook, JSON, or one of these compressed. It is validated
+/// before anything is changed.
+#[utoipa::path(
+    post,
+    path = "/api/v1/dnc/suppression/upload-removals",
+    operation_id = "upload_removals",
+    tag = "suppression",
+    params(v1::UploadRemovalsHeader, TenantHeader),
+    request_body(content((inline(dnc_api::rest::Binary) = "application/octet-stream"))),
+    responses(
+        (status = 200, description = "The file was applied, or the result of a dry run.", body = v1::UploadResult),
+        (status = 207, description = "Some rows were rejected.", body = v1::UploadResult),
+        (status = 409, description = "The registry is loaded from list files, or accepts no new entries."),
+    )
+)]
+pub async fn upload_removals(
+    State(api): State<Arc<OptOutsApi>>,
+    call: Call,
+    Tenant(tenant): Tenant,
+    Params(header): Params<v1::UploadRemovalsHeader>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<(StatusCode, Json<v1::UploadResult>), Problem> {
+    let file = receive(&call, &header.file_name, header.default_country, chunks(&headers, body)?).await;
+    api.suppressions
+        .upload_removals(tenant, call.attributed(header), file.map_err(parameter_problem)?)
+        .await
+        .map(response)
+        .map_err(Problem::in_parameters)
+}
+
+/// Grants the exemptions in a file of up to 250,000 rows.
+///
+/// The body is the file: CSV or other delimited text, an Excel workbook, JSON, or one of these compressed. It is validated
+/// before anything is changed.
+#[utoipa::path(
+    post,
+    path = "/api/v1/dnc/exemptions/upload",
+    operation_id = "upload_exemptions",
+    tag = "exemption",
+    params(v1::UploadExemptionsHeader, TenantHeader),
+    request_body(content((inline(dnc_api::rest::Binary) = "application/octet-stream"))),
+    responses(
+        (status = 200, description = "The file was applied, or the result of a dry run.", body = v1::UploadResult),
+        (status = 207, description = "Some rows were rejected.", body = v1::UploadResult),
+    )
+)]
+pub async fn upload_exemptions(
+    State(api): State<Arc<OptOutsApi>>,
+    call: Call,
+    Tenant(tenant): Tenant,
+    Params(header): Params<v1::UploadExemptionsHeader>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<(StatusCode, Json<v1::UploadResult>), Problem> {
+    let file = receive(&call, &header.file_name, header.default_country, chunks(&headers, body)?).await;
+    api.exemptions
+        .upload(tenant, call.attributed(header), file.map_err(parameter_problem)?)
+        .await
+        .map(response)
+        .map_err(Problem::in_parameters)
+}

@@ -1,0 +1,27 @@
+//! The gRPC and REST API of lead file scrubs. `dnc_scrub` does the work, here and in the command line. Start at [`upload`].
+
+mod grpc;
+mod rest;
+mod upload;
+
+use std::sync::Arc;
+
+use dnc_api::Service;
+use dnc_api::grpc::Methods;
+use dnc_api::rest::Routes;
+
+dnc_proto::handlers!(scrub, ScrubApi);
+
+/// The router service for lead file scrubs.
+pub struct ScrubApi;
+
+impl Service for ScrubApi {
+    fn rest(self: Arc<Self>, routes: &mut Routes) {
+        handlers::rest(&self, routes);
+        routes.long.push(rest::routes().with_state(Arc::clone(&self)));
+    }
+
+    fn grpc(self: Arc<Self>, methods: &mut Methods) {
+        handlers::grpc(&self, methods);
+    }
+}

@@ -1,0 +1,134 @@
+//! `POST /api/v1/dnc/scrub`: a lead file in the body, a zip of the results in the response.
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::body::Body;
+use axum::http::{HeaderMap, header};
+use axum::response::{IntoResponse, Response};
+use dnc_api::Call;
+use dnc_api::rest::{Params, Problem, TenantHeader, parameter_problem};
+use dnc_api::upload::UploadError;
+use dnc_proto::v1;
+use dnc_scrub::{Preview, Results};
+use futures::StreamExt;
+use serde::Deserialize;
+use tokio_util::io::ReaderStream;
+use utoipa::IntoParams;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use crate::ScrubApi;
+use crate::upload::{Finished, Upload};
+
+const CHUNK_BYTES: usize = 256 << 10;
+
+pub fn routes() -> OpenApiRouter<Arc<ScrubApi>> {
+    OpenApiRouter::new().routes(routes!(scrub))
+}
+
+/// Parameters of a scrub.
+#[derive(Default, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(default, deny_unknown_fields)]
+pub struct ScrubParams {
+    /// The file's name, for the receipt.
+    #[param(required = false, max_length = 255)]
+    file_name: String,
+    /// The phone columns, as names or positions separated by commas. By default, they are detected.
+    #[param(required = false, max_length = 256)]
+    csv_column: String,
+    /// The country code of numbers that have none (default: 1).
+    #[param(required = false, maximum = 999)]
+    default_country: u32,
+    /// Keeps a row that has a CLEAR number, and empties its other numbers.
+    #[param(required = false)]
+    blank_blocked: bool,
+    /// Returns one file with added verdict columns, instead of a clean and a blocked file.
+    #[param(required = false)]
+    annotate: bool,
+    /// Does not escape cells that a spreadsheet would run as formulas.
+    #[param(required = false)]
+    verbatim: bool,
+    /// The person or system that scrubs, for the receipt and the audit log.
+    #[param(required = false, max_length = 128)]
+    checked_by: String,
+    /// The brand that the calls are for. Opt-outs that are limited to another brand do not apply.
+    #[param(required = false, max_length = 128)]
+    brand: String,
+    /// The campaign that the calls belong to. Opt-outs that are limited to another campaign do not apply.
+    #[param(required = false, max_length = 128)]
+    campaign: String,
+    /// `voice` or `text`, for the consent policy.
+    #[param(required = false, pattern = "^(voice|text)?$")]
+    channel: String,
+    /// `marketing` or `informational`.
+    #[param(required = false, pattern = "^(marketing|informational)?$")]
+    purpose: String,
+    /// `manual`, `autodialer`, `prerecorded` or `ai_voice`.
+    #[param(required = false, pattern = "^(manual|autodialer|prerecorded|ai_voice)?$")]
+    technology: String,
+    /// Adds columns with the time zones and the weekly calling window of each phone column.
+    #[param(required = false)]
+    with_hours: bool,
+    /// Checks nothing, and returns how the file would be read.
+    #[param(required = false)]
+    dry_run: bool,
+}
+
+/// Scrubs a lead file.
+///
+/// The body is the file: CSV or other delimited text, an Excel workbook, or one of these compressed. The response is a zip
+/// with the clean rows, the blocked rows and a receipt. It starts only when the whole file has been checked.
+#[utoipa::path(
+    post,
+    path = "/api/v1/dnc/scrub",
+    operation_id = "scrub_leads",
+    tag = "check",
+    params(ScrubParams, TenantHeader),
+    request_body(content((inline(dnc_api::rest::Binary) = "application/octet-stream"))),
+    responses(
+        (status = 200, description = "The results, or the preview of a dry run.", content(
+            (inline(dnc_api::rest::Binary) = "application/zip"),
+            (Preview = "application/json"),
+        )),
+    )
+)]
+pub async fn scrub(
+    call: Call,
+    Params(params): Params<ScrubParams>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Response, Problem> {
+    let ScrubParams { file_name, csv_column, default_country, blank_blocked, annotate, verbatim, .. } = params;
+    let ScrubParams { checked_by, brand, campaign, channel, purpose, technology, with_hours, dry_run, .. } = params;
+    let header = v1::ScrubHeader {
+        file_name,
+        csv_column,
+        default_country,
+        blank_blocked,
+        annotate,
+        verbatim,
+        checked_by,
+        brand,
+        campaign,
+        options: Some(v1::CallOptions { channel, purpose, technology, ..v1::CallOptions::default() }),
+        with_hours,
+    };
+    let chunks = dnc_api::upload::chunks(&headers, body)?;
+    let upload = Upload::receive(&call, header, chunks).await.map_err(parameter_problem)?;
+    if dry_run {
+        return Ok(Json(upload.preview().await.map_err(parameter_problem)?).into_response());
+    }
+    let Finished { output, slot } = upload.scrub(|_| {}, Results::zip).await.map_err(parameter_problem)?;
+    let length = output.metadata().map_err(|why| Problem::of(&UploadError::Spool(why)))?.len();
+    let chunks = ReaderStream::with_capacity(tokio::fs::File::from_std(output), CHUNK_BYTES).inspect(move |_| {
+        let _held = &slot;
+    });
+    let headers = [
+        (header::CONTENT_TYPE, "application/zip".to_owned()),
+        (header::CONTENT_LENGTH, length.to_string()),
+        (header::CONTENT_DISPOSITION, "attachment; filename=\"scrub.zip\"".to_owned()),
+    ];
+    Ok((headers, Body::from_stream(chunks)).into_response())
+}

@@ -1,0 +1,138 @@
+//! Scrubs of uploaded lead files, for REST and gRPC. The upload and the results are temporary files in the spool directory.
+
+use std::fs::File;
+use std::io;
+use std::sync::Arc;
+
+use dnc_api::upload::{self, Spooled};
+use dnc_api::{Call, Result};
+use dnc_cluster::shares::Permit;
+use dnc_core::failure::{Failure, Invalid};
+use dnc_pipeline::{CallDetails, RequestContext};
+use dnc_proto::v1;
+use dnc_scrub::{CheckError, Checker, Mode, Preview, Results, Scrub};
+use futures::future::BoxFuture;
+use futures::{FutureExt, Stream};
+use prost::bytes::Bytes;
+
+/// A lead file that has arrived completely.
+pub struct Upload {
+    router: Arc<dnc_api::Context>,
+    scrub: Scrub,
+    context: RequestContext,
+    file: File,
+    slot: Permit,
+}
+
+/// Results, which occupy their scrub's slot until they are dropped.
+pub struct Finished<T> {
+    pub output: T,
+    pub slot: Permit,
+}
+
+struct PipelineChecker(RequestContext);
+
+impl Upload {
+    /// Validates the header, takes a slot, and stores the file.
+    pub async fn receive(
+        call: &Call,
+        header: v1::ScrubHeader,
+        chunks: impl Stream<Item = Result<Bytes>> + Unpin,
+    ) -> Result<Self> {
+        let mut scrub = settings(header, call.settings.max_upload_bytes)?;
+        let Scrub { id, checked_by, brand, campaign, call: options, with_hours, .. } = scrub.clone();
+        let details = CallDetails {
+            call_id: id,
+            checked_by,
+            brand,
+            campaign,
+            options: Some(options),
+            call_later: true,
+            with_hours,
+        };
+        let context = call.ticket.context(details)?;
+        scrub.checked_by = match (scrub.checked_by.as_str(), context.audit_ids().key) {
+            (name, "") | ("", name) => name.into(),
+            (name, key) => format!("{name} ({key})"),
+        };
+        let Spooled { file, slot } = upload::spool(call, chunks).await?;
+        Ok(Self { router: Arc::clone(&call.context), scrub, context, file, slot })
+    }
+
+    /// How the file would be read.
+    pub async fn preview(self) -> Result<Preview> {
+        let Self { scrub, file, slot, .. } = self;
+        blocking(move || {
+            let _slot = slot;
+            dnc_scrub::preview(&scrub, file)
+        })
+        .await
+    }
+
+    /// Scrubs the file. `pack` runs on the same blocking thread. Dropping the future cancels the scrub.
+    pub async fn scrub<T: Send + 'static>(
+        self,
+        mut progress: impl FnMut(u64) + Send + 'static,
+        pack: fn(Results, &std::path::Path) -> io::Result<T>,
+    ) -> Result<Finished<T>> {
+        let Self { router, scrub, context, file, slot } = self;
+        let (cancel, directory) = (router.stop.child_token(), router.settings.spool_dir.clone());
+        let _cancel_on_drop = cancel.clone().drop_guard();
+        blocking(move || {
+            let results = scrub.run(file, &directory, Arc::new(PipelineChecker(context)), &cancel, &mut progress)?;
+            let rows = results.receipt.rows;
+            tracing::info!(scrub_id = scrub.id, rows = rows.total, blocked = rows.blocked, "scrub finished");
+            Ok(Finished { output: pack(results, &directory)?, slot })
+        })
+        .await
+    }
+}
+
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> std::result::Result<T, dnc_scrub::Error> + Send + 'static,
+) -> Result<T> {
+    let outcome = tokio::task::spawn_blocking(work).await;
+    outcome
+        .unwrap_or_else(|_| Err(io::Error::other("the scrub failed unexpectedly").into()))
+        .map_err(|why| dnc_api::Error::new(&why))
+}
+
+fn settings(header: v1::ScrubHeader, max_bytes: u64) -> std::result::Result<Scrub, Invalid> {
+    let v1::ScrubHeader { file_name, csv_column, checked_by, brand, campaign, verbatim, options, with_hours, .. } =
+        header;
+    Invalid::limit("csv_column", &csv_column, 256)?;
+    let mode = match (header.blank_blocked, header.annotate) {
+        (true, true) => return Err(Invalid::new("blank_blocked", "cannot be combined with annotate")),
+        (true, false) => Mode::BlankBlocked,
+        (false, true) => Mode::Annotate,
+        (false, false) => Mode::Split,
+    };
+    let (file_name, reading) = upload::settings(file_name, header.default_country, max_bytes)?;
+    let reading = dnc_files::Options { csv_column: Some(csv_column).filter(|columns| !columns.is_empty()), ..reading };
+    Ok(Scrub {
+        id: dnc_scrub::new_id(),
+        file_name,
+        reading,
+        mode,
+        verbatim,
+        checked_by,
+        brand,
+        campaign,
+        call: options.unwrap_or_default(),
+        with_hours,
+    })
+}
+
+impl Checker for PipelineChecker {
+    fn check(&self, numbers: Vec<u64>) -> BoxFuture<'_, std::result::Result<v1::PackedCheckResponse, CheckError>> {
+        async move {
+            match self.0.check_scrubbed(&numbers).await {
+                Ok(result) => Ok(dnc_pipeline::packed_response(&self.0, numbers.len(), &result)),
+                Err(why) => {
+                    Err(CheckError { kind: why.kind(), message: why.to_string(), retry_after: why.retry_after() })
+                }
+            }
+        }
+        .boxed()
+    }
+}

@@ -1,0 +1,105 @@
+//! Tenants and API keys as messages.
+
+use std::sync::Arc;
+
+use dnc_api::messages::{area_names, at, tenant_name, undecided_note};
+use dnc_clock as clock;
+use dnc_core::access::KeyRecord;
+use dnc_core::catalog::Catalog;
+use dnc_core::tenant::{AreaSet, Holds, Tenant};
+use dnc_proto::v1;
+
+use crate::keys::Created;
+
+/// All tenants.
+pub fn tenants(catalog: &Catalog) -> v1::ListTenantsResponse {
+    v1::ListTenantsResponse {
+        tenants: catalog.tenants.values().map(|found| tenant(catalog, found)).collect(),
+        revision: catalog.revision,
+    }
+}
+
+/// A tenant, its registries by their names.
+pub fn tenant(catalog: &Catalog, tenant: &Tenant) -> v1::Tenant {
+    let named = |registries: &std::collections::BTreeMap<_, AreaSet>| {
+        registries
+            .iter()
+            .map(|(id, areas)| {
+                let registry = catalog.registries.get(id);
+                let areas = match areas {
+                    AreaSet::All => None,
+                    AreaSet::These(areas) => Some(area_names(areas)),
+                };
+                v1::RegistryAreas {
+                    registry: registry.map_or_else(|| id.to_string(), |registry| registry.name.clone()),
+                    all: areas.is_none(),
+                    areas: areas.unwrap_or_default(),
+                }
+            })
+            .collect()
+    };
+    v1::Tenant {
+        id: tenant.id.0,
+        name: tenant.name.clone(),
+        holds: Some(match &tenant.terms.holds {
+            Holds::Everything => v1::Holds { everything: true, registries: Vec::new() },
+            Holds::These(registries) => v1::Holds { everything: false, registries: named(registries) },
+        }),
+        requires: Some(v1::Requires {
+            federal: Some(tenant.terms.requires.federal),
+            registries: named(&tenant.terms.requires.registries),
+        }),
+        edition: tenant.edition,
+        declines: tenant
+            .options
+            .declines
+            .iter()
+            .filter_map(|id| Some(catalog.registries.get(id)?.name.clone()))
+            .collect(),
+        suspended: tenant.options.suspended.clone().unwrap_or_default(),
+        notes: tenant_notes(catalog, tenant),
+    }
+}
+
+fn tenant_notes(catalog: &Catalog, tenant: &Tenant) -> Vec<String> {
+    let undecided = catalog.registries.values().filter(|registry| tenant.is_undecided(registry));
+    let overdue = tenant.options.exemption_sources.iter().filter(|(_, source)| source.is_overdue(clock::today()));
+    let overdue = overdue.map(|(name, source)| {
+        format!(
+            "the exemptions of source {name:?} do not apply, because it has not been imported since {}; import it again",
+            source.imported_on
+        )
+    });
+    undecided.map(|registry| undecided_note(tenant, registry)).chain(overdue).collect()
+}
+
+/// API keys of a catalog.
+pub fn keys(catalog: &Catalog, keys: &[Arc<KeyRecord>]) -> v1::ListKeysResponse {
+    v1::ListKeysResponse { keys: keys.iter().map(|found| key(catalog, found)).collect(), revision: catalog.revision }
+}
+
+/// An API key that was just made, and itself.
+pub fn created_key(made: &Created) -> v1::CreatedKey {
+    let secret = made.key.expose().to_owned();
+    v1::CreatedKey { key: Some(key(&made.known.catalog, &made.record)), secret, notes: made.notes.clone() }
+}
+
+/// What is known of an API key.
+pub fn key(catalog: &Catalog, key: &KeyRecord) -> v1::ApiKey {
+    let state = match key.revoked_ms {
+        Some(_) => "revoked",
+        None if key.is_live(clock::now_ms()) => "live",
+        None => "ended",
+    };
+    v1::ApiKey {
+        id: key.id.to_string(),
+        name: key.name.clone(),
+        tenant: key.tenant.map_or_else(String::new, |tenant| tenant_name(catalog, tenant)),
+        role: key.role.as_str().into(),
+        state: state.into(),
+        created_at: at(key.created_ms),
+        expires_at: key.expires_ms.and_then(at),
+        revoked_at: key.revoked_ms.and_then(at),
+        numbers_per_s: key.numbers_per_s.unwrap_or_default(),
+    }
+}

@@ -1,0 +1,42 @@
+//! The gRPC and REST API of tenants and their settings, policies, rollouts and keys.
+
+mod messages;
+mod policies;
+mod settings;
+mod tenants;
+
+use std::sync::Arc;
+
+use dnc_api::Service;
+use dnc_api::grpc::Methods;
+use dnc_api::rest::Routes;
+use dnc_optouts::exempt::Exemptions;
+
+use crate::Tenants;
+use crate::keys::ApiKeys;
+use crate::rollout::Rollouts;
+
+dnc_proto::handlers!(tenants, TenantsApi);
+dnc_api::from_failures!(crate::Error, crate::keys::Error, crate::rollout::Error);
+
+/// The router service for tenants and their settings, policies, rollouts and keys.
+pub struct TenantsApi {
+    /// Settings and policies.
+    pub tenants: Tenants,
+    /// API keys.
+    pub keys: ApiKeys,
+    /// Gradual enforcement at the gate.
+    pub rollouts: Rollouts,
+    /// For the warning about a misspelled exemption source.
+    pub exemptions: Exemptions,
+}
+
+impl Service for TenantsApi {
+    fn rest(self: Arc<Self>, routes: &mut Routes) {
+        handlers::rest(&self, routes);
+    }
+
+    fn grpc(self: Arc<Self>, methods: &mut Methods) {
+        handlers::grpc(&self, methods);
+    }
+}

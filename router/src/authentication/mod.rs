@@ -1,3 +1,0 @@
-//! The permission table.
-
-pub mod doors;

@@ -1,0 +1,184 @@
+//! The list of services, and what each is built from.
+
+use std::sync::Arc;
+
+use dnc_api::{Context, Service};
+use dnc_audit::{Audit, AuditApi};
+use dnc_backup::{BackupApi, Backups};
+use dnc_cluster::SharedCluster;
+use dnc_cluster::counting::CheckCounters;
+use dnc_cluster::shares::Shares;
+use dnc_compliance::{Compliance, ComplianceApi};
+use dnc_core::access::ApiKey;
+use dnc_events::webhooks::Webhooks;
+use dnc_events::{Events, EventsApi, Reviews};
+use dnc_keyring::secrets::Secrets;
+use dnc_lists::ListsApi;
+use dnc_lists::import::Imports;
+use dnc_lists::registries::Registries;
+use dnc_lists::sync::Syncs;
+use dnc_operate::{OperateApi, Operators};
+use dnc_optouts::OptOutsApi;
+use dnc_optouts::exempt::Exemptions;
+use dnc_optouts::rules::Rules;
+use dnc_optouts::suppress::Suppressions;
+use dnc_pipeline::jwt::Tokens;
+use dnc_pipeline::{AuthSettings, Outputs, Pipeline};
+use dnc_reports::{Reports, ReportsApi};
+use dnc_scrub_service::ScrubApi;
+use dnc_server::rest;
+use dnc_tenants::keys::ApiKeys;
+use dnc_tenants::rollout::Rollouts;
+use dnc_tenants::{Tenants, TenantsApi};
+use tokio_util::sync::CancellationToken;
+
+use crate::options::Options;
+
+/// What a starting router has besides its settings.
+#[derive(Default)]
+pub struct Startup {
+    /// Encrypts provider keys and webhook secrets.
+    pub secrets: Secrets,
+    /// A cluster admin's key that is valid without the catalog.
+    pub admin_key: Option<ApiKey>,
+    pub tokens: Option<Tokens>,
+    /// The name under which this router claims syncs.
+    pub address: String,
+    /// See [`Context::predecessor_search`].
+    pub predecessor_search: CancellationToken,
+}
+
+/// A router's services, and handles to those that take part in its startup or shutdown.
+pub struct Services {
+    pub context: Arc<Context>,
+    pub all: Vec<Arc<dyn Service>>,
+    pub audit: Audit,
+    pub backups: Backups,
+    pub counters: CheckCounters,
+    pub events: Events,
+    pub lists: Arc<ListsApi>,
+    pub opt_outs: Arc<OptOutsApi>,
+    has_console: bool,
+}
+
+impl Services {
+    /// Builds the services. Nothing runs yet.
+    pub fn new(cluster: SharedCluster, options: &Options, startup: Startup) -> Result<Self, dnc_audit::Error> {
+        let Startup { secrets, admin_key, tokens, address, predecessor_search } = startup;
+        let (stop, counters, list_options) =
+            (CancellationToken::new(), CheckCounters::default(), Arc::new(options.lists()));
+        let audit =
+            Audit::new(cluster.clone(), &options.audit, stop.clone()).with_archive(&options.audit, &options.sync)?;
+        let events = Events::new(cluster.clone(), &options.events, stop.clone());
+        let reports = Reports::new(cluster.clone(), counters.clone(), options.write_deadline());
+        let suppressions = Suppressions::new(cluster.clone(), options.write_deadline()).counted_by(counters.clone());
+        let exemptions = Exemptions::new(cluster.clone(), options.write_deadline()).beside(&suppressions);
+        let webhooks = Webhooks::new(events.clone(), suppressions.clone()).with_secrets(secrets.clone());
+        let backups = Backups::new(cluster.clone(), Arc::clone(&list_options), options.backup.clone(), stop.clone());
+        let imports = Imports::new(cluster.clone(), Arc::clone(&list_options), stop.clone());
+        let syncs = Syncs::new(cluster.clone(), imports.clone(), list_options, secrets.clone(), stop.clone())
+            .on_router(&address);
+
+        let lists = Arc::new(ListsApi { registries: Registries::new(cluster.clone(), secrets), imports, syncs });
+        let opt_outs = Arc::new(OptOutsApi {
+            suppressions: suppressions.clone(),
+            exemptions: exemptions.clone(),
+            rules: Rules::new(cluster.clone()),
+        });
+        let all: Vec<Arc<dyn Service>> = vec![
+            lists.clone(),
+            opt_outs.clone(),
+            Arc::new(ScrubApi),
+            Arc::new(TenantsApi {
+                tenants: Tenants::new(cluster.clone()),
+                keys: ApiKeys::new(cluster.clone()),
+                rollouts: Rollouts::new(cluster.clone(), reports.clone()),
+                exemptions,
+            }),
+            Arc::new(EventsApi {
+                events: events.clone(),
+                webhooks: webhooks.clone(),
+                reviews: Reviews::new(suppressions),
+            }),
+            Arc::new(AuditApi { audit: audit.clone() }),
+            Arc::new(ComplianceApi {
+                compliance: Compliance::new(cluster.clone(), audit.clone(), &options.spool_dir),
+                reports: reports.clone(),
+            }),
+            Arc::new(ReportsApi { reports }),
+            Arc::new(BackupApi { backups: backups.clone(), location: options.backup.place.clone() }),
+            Arc::new(OperateApi {
+                operators: Operators::new(cluster.clone()),
+                audit: audit.clone(),
+                backups: backups.clone(),
+                webhooks,
+            }),
+        ];
+
+        let auth = AuthSettings {
+            mode: options.authentication,
+            admin_key,
+            tokens,
+            tenant_limits: options.tenant_limits.clone(),
+        };
+        let outputs =
+            Outputs { audit: Arc::new(audit.clone()), events: Arc::new(events.clone()), counters: counters.clone() };
+        let context = Arc::new(Context {
+            pipeline: Pipeline::new(cluster.clone(), options.limits(), auth, outputs),
+            settings: options.api(),
+            upload_slots: Shares::new(options.max_uploads),
+            cluster,
+            stop,
+            predecessor_search,
+        });
+        Ok(Self { context, all, audit, backups, counters, events, lists, opt_outs, has_console: options.console })
+    }
+
+    /// The REST API and the console.
+    pub fn rest(&self, metrics: rest::Metrics) -> rest::App {
+        let console = self.has_console.then(dnc_console::routes).unwrap_or_default();
+        rest::router(Arc::clone(&self.context), &self.all, metrics, console)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use dnc_cluster::testing::Fake;
+    use dnc_core::command::ShardCommand;
+    use dnc_core::tenant::DEFAULT_TENANT_ID as TENANT;
+    use dnc_proto::v1;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_bulk_of_exemptions_makes_room_for_single_opt_outs() {
+        let fake = Fake::founded();
+        let state = crate::testing::services(&fake, Options::default(), None).opt_outs;
+        // All of one block, and so of one shard.
+        let customer = |line: u32| v1::GrantExemptionRequest {
+            phone_number: format!("201555{line:04}"),
+            ground: "purchase".into(),
+            since: "2026-01-31".into(),
+            granted_by: "crm".into(),
+            ..Default::default()
+        };
+        let last_command = async |lines: std::ops::Range<u32>| {
+            let (items, source) = (lines.map(customer).collect(), "shop".into());
+            let bulk = v1::BulkGrantExemptionsRequest { items, source, ..Default::default() };
+            state.exemptions.grant_bulk(TENANT, bulk).await.expect("granted");
+            match fake.written().pop() {
+                Some((_, ShardCommand::GrantMany { grants, .. })) => grants.len(),
+                other => panic!("{other:?}"),
+            }
+        };
+        assert_eq!(last_command(0..128).await, 128);
+        let opt_out = v1::AddSuppressionRequest {
+            phone_number: "2125550100".into(),
+            reason: "asked".into(),
+            added_by: "agent".into(),
+            ..Default::default()
+        };
+        state.suppressions.add(TENANT, opt_out).await.expect("added");
+        assert_eq!(last_command(128..256).await, 32);
+    }
+}

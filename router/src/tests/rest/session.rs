@@ -1,0 +1,77 @@
+//! Who the client is, whose name a change has, and what a tenant sees of its lists.
+
+use dnc_core::catalog::Change;
+use dnc_core::tenant::Terms;
+use dnc_pipeline::Mode;
+use dnc_pipeline::jwt::testing::{self, Signer};
+use dnc_pipeline::jwt::{JwtOptions, PublicKeys, Tokens};
+
+use super::*;
+
+struct Router {
+    app: App,
+    signer: Signer,
+}
+
+impl Router {
+    fn new() -> Self {
+        let (fake, signer, keys) = (Fake::upgraded(), Signer::new("login"), PublicKeys::none());
+        for name in ["east", "west"] {
+            fake.change(Change::CreateTenant { name: name.into(), terms: Terms::everything() });
+        }
+        keys.take(&testing::set(&[&signer])).expect("a key set");
+        let tokens = Tokens::new(JwtOptions { client_id: "console".into(), ..testing::options() }, keys);
+        let options = Options { authentication: Mode::Required, ..Options::default() };
+        let state = services(&fake, options, Some(tokens));
+        Self { app: state.rest(Arc::new(String::new)), signer }
+    }
+
+    /// Sends a request with a token that has these claims, besides the usual ones.
+    async fn send(&self, mut request: Request<Body>, claims: Value) -> Value {
+        let mut all =
+            json!({"iss": "login", "aud": "dnc", "exp": 4_102_444_800_u64, "sub": "u7", "dnc_tenant": "east"});
+        all.as_object_mut().expect("an object").extend(claims.as_object().expect("an object").clone());
+        let token = format!("Bearer {}", self.signer.sign(&all));
+        request.headers_mut().insert("authorization", token.parse().expect("printable"));
+        let response = self.app.clone().oneshot(request).await;
+        let (status, body) = (response.status(), body(response).await);
+        assert!(status.is_success(), "{body}");
+        body
+    }
+}
+
+#[tokio::test]
+async fn without_authentication_there_is_no_user_and_no_provider() {
+    let fake = Fake::founded();
+    let session = expect(&fake, get("/api/v1/session"), StatusCode::OK).await;
+    assert_eq!(session, json!({"authentication_required": false, "single_sign_on": false}));
+    expect_problem(&fake, get("/api/v1/session/provider"), StatusCode::NOT_FOUND).await;
+}
+
+#[tokio::test]
+async fn any_role_learns_its_name_permissions_and_tenants() {
+    let router = Router::new();
+    let claims = json!({"azp": "console", "email": "ada@example.com", "dnc_role": "telephony", "dnc_tenant": ["west", "east", "staff"]});
+    let user = json!({
+        "name": "ada@example.com", "name_is_enforced": true, "roles": ["telephony"],
+        "permissions": ["dnc:check", "dnc:stream"], "tenants": ["east", "west"],
+    });
+    assert_eq!(
+        router.send(get("/api/v1/session"), claims).await,
+        json!({"authentication_required": true, "single_sign_on": true, "user": user})
+    );
+    let expired = router.send(get("/api/v1/session"), json!({"dnc_role": "admin", "exp": 1})).await;
+    assert_eq!((expired.get("user"), &expired["rejection"]), (None, &json!("this token has expired")));
+}
+
+#[tokio::test]
+async fn a_signed_in_user_cannot_choose_the_recorded_name_but_a_service_can() {
+    let router = Router::new();
+    for (client, recorded) in [("console", "ada@example.com"), ("dialer", "agent-7")] {
+        let claims = json!({"azp": client, "email": "ada@example.com", "dnc_role": "compliance"});
+        let rule = json!({"type": "area_code", "pattern": if client == "console" { "201" } else { "202" }, "author": "agent-7"});
+        assert_eq!(router.send(post("/api/v1/dnc/suppression/rules", &rule), claims.clone()).await["author"], recorded);
+        let grant = json!({"phone_number": "2015550100", "ground": "purchase", "since": dnc_clock::today().to_string(), "source": client, "granted_by": "agent-7"});
+        assert_eq!(router.send(post("/api/v1/dnc/exemptions", &grant), claims).await["granted_by"], recorded);
+    }
+}
