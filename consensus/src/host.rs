@@ -5,6 +5,9 @@ use std::net::TcpListener;
 use std::sync::Arc;
 use std::time::Duration;
 
+use dnc_proto::ClusterId;
+use dnc_tls::Port;
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::runtime::{Handle, Runtime};
 use tokio::sync::watch;
@@ -27,8 +30,6 @@ use crate::state_machine::StateMachine;
 use crate::store::{Hold, Store};
 use crate::types::{GroupId, NodeId};
 use crate::wire::raft_server::RaftServer;
-use dnc_proto::ClusterId;
-use dnc_tls::Port;
 
 /// Runs the groups of a process, on threads of its own: whatever else the process does must not
 /// delay a heartbeat. Cheap to clone; all clones are the same host.
@@ -105,94 +106,103 @@ impl Host {
 
     /// Serves the other replicas on this listener until the host is shut down. Dropping the future
     /// does not stop it.
-    pub async fn serve(&self, listener: TcpListener) -> Result<(), HostError> {
-        let Inner { pool, groups, stopping, .. } = &*self.inner;
-        let options = pool.options.clone();
-        let service = Service::new(pool.cluster, pool.me, groups.clone(), Arc::clone(&pool.peers), &options);
-        let (tls, role) = pool.peers.tls();
-        let mut stop = stopping.subscribe();
-        self.on_runtime(async move {
-            let serve = |error: Box<dyn std::error::Error + Send + Sync>| HostError::Serve(error);
-            listener.set_nonblocking(true).map_err(|error| serve(error.into()))?;
-            let listener = tokio::net::TcpListener::from_std(listener).map_err(|error| serve(error.into()))?;
-            let keepalive = Duration::from_millis(options.keepalive_ms);
-            let server = Server::builder()
-                .http2_keepalive_interval(Some(keepalive))
-                .http2_keepalive_timeout(Some(keepalive))
-                .initial_stream_window_size(STREAM_WINDOW_BYTES)
-                .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
-                // Each group holds one stream open for as long as its leader leads.
-                .max_concurrent_streams(Some(STREAMS_MAX))
-                // After a pause many calls wait here that their callers have given up since: no reason to close the connection.
-                .http2_max_pending_accept_reset_streams(Some(STREAMS_MAX as usize))
-                .add_service(
-                    RaftServer::new(service)
-                        .max_decoding_message_size(MESSAGE_BYTES_MAX)
-                        .max_encoding_message_size(MESSAGE_BYTES_MAX),
-                )
-                .serve_with_incoming(tls.incoming(listener, Port::Only(role)));
-            // Streams end with the runtime: they would stay open as long as their leaders live.
-            tokio::select! {
-                served = server => served.map_err(|error| serve(error.into())),
-                _ = stop.wait_for(|stopping| *stopping) => Ok(()),
-            }
+    pub fn serve(&self, listener: TcpListener) -> BoxFuture<'_, Result<(), HostError>> {
+        Box::pin(async move {
+            let Inner { pool, groups, stopping, .. } = &*self.inner;
+            let options = pool.options.clone();
+            let service = Service::new(pool.cluster, pool.me, groups.clone(), Arc::clone(&pool.peers), &options);
+            let (tls, role) = pool.peers.tls();
+            let mut stop = stopping.subscribe();
+            self.on_runtime(async move {
+                let serve = |error: Box<dyn std::error::Error + Send + Sync>| HostError::Serve(error);
+                listener.set_nonblocking(true).map_err(|error| serve(error.into()))?;
+                let listener = tokio::net::TcpListener::from_std(listener).map_err(|error| serve(error.into()))?;
+                let keepalive = Duration::from_millis(options.keepalive_ms);
+                let server = Server::builder()
+                    .http2_keepalive_interval(Some(keepalive))
+                    .http2_keepalive_timeout(Some(keepalive))
+                    .initial_stream_window_size(STREAM_WINDOW_BYTES)
+                    .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+                    // Each group holds one stream open for as long as its leader leads.
+                    .max_concurrent_streams(Some(STREAMS_MAX))
+                    // After a pause many calls wait here that their callers have given up since: no reason to close the connection.
+                    .http2_max_pending_accept_reset_streams(Some(STREAMS_MAX as usize))
+                    .add_service(
+                        RaftServer::new(service)
+                            .max_decoding_message_size(MESSAGE_BYTES_MAX)
+                            .max_encoding_message_size(MESSAGE_BYTES_MAX),
+                    )
+                    .serve_with_incoming(tls.incoming(listener, Port::Only(role)));
+                // Streams end with the runtime: they would stay open as long as their leaders live.
+                tokio::select! {
+                    served = server => served.map_err(|error| serve(error.into())),
+                    _ = stop.wait_for(|stopping| *stopping) => Ok(()),
+                }
+            })
+            .await
         })
-        .await
     }
 
     /// Brings a group of this process to life. When it returns, the machine has loaded its state and
     /// knows every entry of its log, and the replica takes part in everything but elections, which
     /// it must leave out for one lease.
-    pub async fn start_group(&self, id: GroupId, machine: Arc<dyn Machine>) -> Result<Group, HostError> {
-        if id.0 == u64::MAX {
-            return Err(HostError::Options("a group ID must be less than u64::MAX".to_owned()));
-        }
-        let Inner { store, pool, groups, handle, .. } = &*self.inner;
-        let (store, pool, groups, handle) = (store.clone(), pool.clone(), groups.clone(), handle.clone());
-        self.on_runtime(async move {
-            let start = start_replica(store, pool, handle, id, machine);
-            groups.start(id, start).await
+    pub fn start_group(&self, id: GroupId, machine: Arc<dyn Machine>) -> BoxFuture<'_, Result<Group, HostError>> {
+        Box::pin(async move {
+            if id.0 == u64::MAX {
+                return Err(HostError::Options("a group ID must be less than u64::MAX".to_owned()));
+            }
+            let Inner { store, pool, groups, handle, .. } = &*self.inner;
+            let (store, pool, groups, handle) = (store.clone(), pool.clone(), groups.clone(), handle.clone());
+            self.on_runtime(async move {
+                let start = start_replica(store, pool, handle, id, machine);
+                groups.start(id, start).await
+            })
+            .await
         })
-        .await
     }
 
     /// Stops a group, for instance because its replica was removed from it. Its data stays.
-    pub async fn stop_group(&self, id: GroupId) -> Result<(), HostError> {
-        let groups = self.inner.groups.clone();
-        self.on_runtime(async move { groups.stop(id).await }).await
+    pub fn stop_group(&self, id: GroupId) -> BoxFuture<'_, Result<(), HostError>> {
+        Box::pin(async move {
+            let groups = self.inner.groups.clone();
+            self.on_runtime(async move { groups.stop(id).await }).await
+        })
     }
 
     /// Stops a group if it runs, and deletes its log and its state; what it promised stays. Returns when that is on disk.
     ///
     /// [`HostError::Busy`] while it is still starting or stopping: then nothing is deleted, and the caller asks again.
     /// Whoever reads the state must have been kept from it before.
-    pub async fn discard_group(&self, id: GroupId) -> Result<(), HostError> {
-        let Inner { store, groups, .. } = &*self.inner;
-        let (store, groups) = (store.clone(), groups.clone());
-        self.on_runtime(async move {
-            match groups.stop(id).await {
-                Ok(()) | Err(HostError::Unknown(_)) => {}
-                Err(error) => return Err(error),
-            }
-            let discard = async {
-                match tokio::task::spawn_blocking(move || store.discard(id)).await {
-                    Ok(discarded) => discarded.map_err(|source| HostError::Store { group: id, source }),
-                    Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
-                    Err(_) => Err(HostError::Stopped),
+    pub fn discard_group(&self, id: GroupId) -> BoxFuture<'_, Result<(), HostError>> {
+        Box::pin(async move {
+            let Inner { store, groups, .. } = &*self.inner;
+            let (store, groups) = (store.clone(), groups.clone());
+            self.on_runtime(async move {
+                match groups.stop(id).await {
+                    Ok(()) | Err(HostError::Unknown(_)) => {}
+                    Err(error) => return Err(error),
                 }
-            };
-            groups.while_away(id, discard).await
+                let discard = async {
+                    match tokio::task::spawn_blocking(move || store.discard(id)).await {
+                        Ok(discarded) => discarded.map_err(|source| HostError::Store { group: id, source }),
+                        Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+                        Err(_) => Err(HostError::Stopped),
+                    }
+                };
+                groups.while_away(id, discard).await
+            })
+            .await
         })
-        .await
     }
 
     /// Has the replica of a group that does not run here go on as this generation of it: `alone`, with all that it holds and
     /// as the only voter, if the group was recovered from it; with nothing, if it was recovered from another one. Changes
     /// nothing if it is of this generation or a newer one already. On disk when it returns.
-    pub async fn enter_generation(&self, id: GroupId, generation: u64, alone: bool) -> Result<(), HostError> {
-        let Inner { store, pool, groups, .. } = &*self.inner;
-        let (store, me, groups) = (store.clone(), pool.me, groups.clone());
-        self.on_runtime(async move {
+    pub fn enter_generation(&self, id: GroupId, generation: u64, alone: bool) -> BoxFuture<'_, Result<(), HostError>> {
+        Box::pin(async move {
+            let Inner { store, pool, groups, .. } = &*self.inner;
+            let (store, me, groups) = (store.clone(), pool.me, groups.clone());
+            self.on_runtime(async move {
             // Begun only once its place is taken: nothing of the group runs meanwhile.
             let enter = async {
                 let entered = tokio::task::spawn_blocking(move || {
@@ -216,6 +226,7 @@ impl Host {
             groups.while_away(id, enter).await
         })
         .await
+        })
     }
 
     /// A group that runs here.
@@ -239,19 +250,21 @@ impl Host {
 
     /// Stops everything, in `limit` at most: no thread and no task of the host runs after it. A
     /// second call does nothing.
-    pub async fn shutdown(&self, limit: Duration) {
-        self.inner.stopping.send_replace(true);
-        let Some(runtime) = self.inner.runtime.lock().take() else { return };
-        let groups = self.inner.groups.clone();
-        let (done_tx, done) = tokio::sync::oneshot::channel();
-        // Waiting for threads blocks, so it has a thread of its own, and goes on if the caller does not.
-        let waiter = std::thread::spawn(move || {
-            stop(runtime, &groups, limit);
-            done_tx.send(()).ok();
-        });
-        // It always reports, because its waiting has a limit.
-        done.await.ok();
-        waiter.join().ok();
+    pub fn shutdown(&self, limit: Duration) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.inner.stopping.send_replace(true);
+            let Some(runtime) = self.inner.runtime.lock().take() else { return };
+            let groups = self.inner.groups.clone();
+            let (done_tx, done) = tokio::sync::oneshot::channel();
+            // Waiting for threads blocks, so it has a thread of its own, and goes on if the caller does not.
+            let waiter = std::thread::spawn(move || {
+                stop(runtime, &groups, limit);
+                done_tx.send(()).ok();
+            });
+            // It always reports, because its waiting has a limit.
+            done.await.ok();
+            waiter.join().ok();
+        })
     }
 
     /// Runs on the threads of the groups, to the end even if the caller goes away.
