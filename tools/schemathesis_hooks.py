@@ -4,6 +4,7 @@ allows and that are rightly refused are not made."""
 import os
 import re
 from datetime import date, datetime, timedelta, timezone
+from typing import Any
 
 import schemathesis
 from hypothesis import strategies as st
@@ -132,36 +133,41 @@ def filter_case(ctx, case):
     return not ends_the_cluster(case) and not any(is_so(case) for is_so in refused)
 
 
-# Correct rejections that the schema does not predict.
-REJECTIONS: tuple[bytes, ...] = (
-    b"headers: must be valid HTTP header",
-    b"until: cannot be combined with latest",
-    b"since: must not be in the future",
-    b"or none with all_parked",
-    b"shares its area code or calling code",
-    b"cannot be combined with undetermined",
-    b"specify at least one setting, rule or closure",
-    b"is required without latest or until",
-    b"event_ids: must be event",
-    b"is outside this registry's jurisdiction",
-    b"is a placeholder: name the brand",
-    b"name: a name may contain only",
-    b"this is not an opt-out export",
-)
+# Rules that the schema does not express, by reason and field (None: any field).
+REJECTIONS: dict[str, tuple[str, ...] | None] = {
+    "invalid_header": ("headers",),
+    "conflicting_fields": ("until", "policy_warnings"),
+    "missing_alternative": ("event_ids", "name"),
+    "date_in_future": ("since",),
+    "empty_patch": ("policies",),
+    "event_not_found": ("event_ids",),
+    "invalid_name": ("name",),
+    "placeholder_name": ("brand", "scope"),
+    "invalid_area": None,
+    "not_for_registry_type": None,
+    "column_missing": None,
+}
+
+
+def is_correct_rejection(status: int, problem: dict[str, Any]) -> bool:
+    params = problem["params"]
+    if status == 422:
+        return bool(problem["reason"] == "request_id_reused")
+    if problem["reason"] == "invalid_items":
+        return params["cause"] in ("placeholder_name", "date_in_future")
+    if problem["reason"] == "invalid_export_line":
+        # The header of an empty CSV file.
+        return bool(params["line"] <= 1)
+    fields = REJECTIONS.get(problem["reason"], ())
+    return fields is None or params.get("field") in fields
 
 
 @schemathesis.hook
 def filter_failure(ctx, failure, case, response):
-    """Nobody answers a look-up where the registries of this test look up: a 503 is the right answer. So is a 422 for a key that was
-    sent with another request, a 400 for a source of a registry that happens to be one of opt-outs, a 400 for a removal
-    whose brand happens to be a placeholder, and a 400 for a list that is sent as a call log."""
-    if response.status_code == 400 and any(text in response.content for text in REJECTIONS):
-        return False
-    is_lookup = response.status_code == 503 and case.operation.path.endswith("/lookup")
-    is_live = response.status_code == 400 and b"a registry of type internal" in response.content
-    is_placeholder = response.status_code == 400 and b"its name is a placeholder" in response.content
-    is_no_call_log = response.status_code == 400 and b"cannot tell which column has" in response.content
-    return not (is_lookup or is_live or is_placeholder or is_no_call_log or response.status_code == 422 and b"key-taken" in response.content)
+    """No server listens at the lookup URLs of this test, so a 503 is the right response to a lookup."""
+    if response.status_code in (400, 422) and response.content.startswith(b"{"):
+        return not is_correct_rejection(response.status_code, response.json())
+    return not (response.status_code == 503 and case.operation.path.endswith("/lookup"))
 
 
 # === requests that are changed, because they would rightly be refused ===

@@ -36,6 +36,9 @@ use self::args::{Args, AuditCommand, BackupCommand, Command};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
+/// Whether this binary is fit for production and benchmarks. Only the `dev` profile has debug assertions.
+const IS_OPTIMIZED: bool = !cfg!(debug_assertions);
+
 fn main() -> ExitCode {
     #[cfg(feature = "planted-bugs")]
     tell_what_is_planted();

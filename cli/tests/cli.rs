@@ -60,7 +60,7 @@ fn switched_on(name: &str) -> String {
 #[test]
 fn the_binary_holds_no_planted_bug_and_takes_no_notice_of_the_variable_that_chooses_one() {
     let binary = std::fs::read(env!("CARGO_BIN_EXE_dnc")).unwrap();
-    let named = |name: &str| binary.windows(name.len()).any(|window| window == name.as_bytes());
+    let named = |name: &str| memchr::memmem::find(&binary, name.as_bytes()).is_some();
     assert!(named("DNC_CONFIG"), "names are found in it");
     assert!(!named(dnc_planted::VARIABLE));
     let plain = dnc(&["--version"], &[]);
@@ -345,4 +345,13 @@ fn generated_lists_are_the_same_each_time() {
     assert!(files[0].0.starts_with("2026-1-9_201_") && files[1].0.starts_with("2026-1-9_202_"), "{:?}", files[0].0);
     let lines: usize = files.iter().map(|(_, text)| text.iter().filter(|byte| **byte == b'\n').count()).sum();
     assert_eq!(lines, 2_000);
+}
+
+#[test]
+fn only_an_unoptimized_binary_says_so_in_its_version_and_its_benchmark() {
+    for arguments in [&["version"][..], &["bench", "--numbers", "1000", "--router", "not a URL"]] {
+        let output = Command::new(env!("CARGO_BIN_EXE_dnc")).args(arguments).output().expect("it runs");
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).expect("text");
+        assert_eq!(text.contains("unoptimized"), cfg!(debug_assertions), "{text}");
+    }
 }

@@ -4,6 +4,8 @@
 
 use std::time::Duration;
 
+use dnc_diagnostic::{Diagnose, Reason, reason};
+
 /// Longest call id, caller, correlation id, and name of whoever enters or removes an opt-out, in bytes.
 pub const MAX_ID_BYTES: usize = 128;
 
@@ -33,7 +35,7 @@ pub enum Kind {
 }
 
 /// A failure whose message may be shown to the caller.
-pub trait Failure: std::error::Error {
+pub trait Failure: std::error::Error + Diagnose {
     /// What it means to the caller.
     fn kind(&self) -> Kind;
 
@@ -61,6 +63,8 @@ pub struct Invalid {
     pub field: &'static str,
     /// What is wrong. Never repeats what stands in the field.
     pub detail: String,
+    /// A more specific code than `invalid_field`.
+    code: Option<&'static str>,
 }
 
 // === impl Invalid ===
@@ -68,7 +72,12 @@ pub struct Invalid {
 impl Invalid {
     /// What is wrong with a field.
     pub fn new(field: &'static str, detail: impl Into<String>) -> Self {
-        Self { field, detail: detail.into() }
+        Self { field, detail: detail.into(), code: None }
+    }
+
+    /// Names the rule that the value breaks. Use it for rules that the API's schema cannot express.
+    pub fn with_code(self, code: &'static str) -> Self {
+        Self { code: Some(code), ..self }
     }
 
     /// Refuses a text that is too long.
@@ -95,5 +104,12 @@ impl Failure for Invalid {
 
     fn invalid(&self) -> Option<&Invalid> {
         Some(self)
+    }
+}
+
+impl Diagnose for Invalid {
+    fn reason(&self) -> Reason {
+        let field = self.field;
+        self.code.map_or_else(|| reason!("invalid_field", field), |code| Reason::new(code).with("field", &field))
     }
 }

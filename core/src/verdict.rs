@@ -10,6 +10,7 @@ mod missing;
 use std::collections::BTreeSet;
 use std::fmt;
 
+use dnc_diagnostic::Diagnostic;
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
@@ -109,7 +110,7 @@ pub struct Judgement {
     /// The lists that keep it from being CLEAR: they must cover it and do not, or are too old.
     pub missing: Vec<Missing>,
     /// What the verdict depends on that a client might not expect, such as a waiver.
-    pub notes: Vec<String>,
+    pub notes: Vec<Diagnostic>,
     /// For CLEAR: when the first list or exemption that it relies on expires, in milliseconds since 1970.
     pub valid_until_ms: Option<u64>,
     /// The consent on record for the call's brand.
@@ -251,7 +252,7 @@ pub fn judge(number: PhoneNumber, findings: &Findings, view: &View, asker: &Call
         let is_for_campaign =
             |entry: &LiveFinding| entry.origin == Origin::Consumer && matches!(entry.scope, Scope::Campaign(_));
         if findings.live.iter().any(|entry| entry.tenant == tenant.id && is_for_campaign(entry)) {
-            notes.push(OTHER_CAMPAIGN.into());
+            notes.push(dnc_diagnostic::reason!("opt_out_in_other_campaign").message(OTHER_CAMPAIGN));
         }
     }
     let valid_until_ms = valid_until_ms.filter(|_| verdict == Verdict::Clear);
@@ -313,7 +314,7 @@ fn lift(
     view: &View,
     tenant: &Tenant,
     now: Now,
-    notes: &mut Vec<String>,
+    notes: &mut Vec<Diagnostic>,
 ) -> (Option<(RequestId, Ground)>, Option<u64>) {
     let (mut used, mut until_ms) = (None, None);
     for (_, evidence) in listings.iter_mut().filter(|(_, evidence)| evidence.version.is_some()) {
@@ -329,9 +330,9 @@ fn lift(
             let ends = lifting.map(|exemption| exempt_until_ms(exemption, registry, tenant, now).unwrap_or(u64::MAX));
             until_ms = earlier(until_ms, ends.max().filter(|end| *end < u64::MAX));
         } else if let Some(source) = lifting.find_map(overdue).filter(|_| notes.is_empty()) {
-            notes.push(format!(
+            notes.push(dnc_diagnostic::reason!("exemption_source_overdue").message(format!(
                 "an exemption does not apply because its source, {source}, is past its maximum age: import it again"
-            ));
+            )));
         }
     }
     (used, until_ms)

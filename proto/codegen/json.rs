@@ -14,7 +14,8 @@ use crate::Result;
 use crate::declaration::{Operation, Options, field};
 
 /// Messages whose JSON form is a hand-written type in `src/json/`.
-const HAND_WRITTEN: [&str; 6] = ["Holds", "ImportResult", "RegistrySettings", "Requires", "StartedSync", "Version"];
+const HAND_WRITTEN: [&str; 8] =
+    ["Diagnostic", "Param", "Holds", "ImportResult", "RegistrySettings", "Requires", "StartedSync", "Version"];
 
 /// Makes a message the query of a hand-written route.
 const QUERY: &str = "#[derive(utoipa::IntoParams)] #[into_params(parameter_in = Query)]";

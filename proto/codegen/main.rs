@@ -21,6 +21,23 @@ use self::declaration::Operation;
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 
+/// Messages that were released with `Eq` and `Hash`. prost derives neither for a message with a map or a list of messages.
+const HASHABLE: [&str; 13] = [
+    "ActivateVersionResponse",
+    "AddSuppressionResponse",
+    "BackupStatus",
+    "ClusterProblem",
+    "CreatedKey",
+    "ExemptionResult",
+    "ExportAuditResponse",
+    "Finding",
+    "NumberEvidence",
+    "RevokeExemptionResponse",
+    "SuppressionResult",
+    "VoterAdded",
+    "VoterRemoved",
+];
+
 #[allow(clippy::print_stdout)] // Cargo reads the instructions of a build script from stdout.
 fn main() -> Result<()> {
     println!("cargo:rerun-if-changed=proto");
@@ -45,6 +62,11 @@ fn main() -> Result<()> {
         .bytes(".dnc.v1.ImportRequest.chunk")
         .btree_map(".dnc.v1.ComplianceReport")
         .btree_map(".dnc.v1.Stats")
+        .btree_map(".dnc.v1.Finding")
+        .btree_map(".dnc.v1.ClusterProblem")
+        .extern_path(".dnc.v1.Diagnostic", "::dnc_diagnostic::Diagnostic")
+        .extern_path(".dnc.v1.Param", "::dnc_diagnostic::Param")
+        .extern_path(".dnc.v1.TextList", "::dnc_diagnostic::TextList")
         .btree_map(".dnc.v1.TenantSettings")
         .btree_map(".dnc.v1.TenantSettingsPatch")
         .btree_map(".dnc.v1.AuditReport")
@@ -59,6 +81,9 @@ fn main() -> Result<()> {
             ".dnc.v1.CreatedWebhook",
             ".dnc.internal.v1.JoinRequest",
         ]);
+    let build = HASHABLE
+        .iter()
+        .fold(build, |build, name| build.message_attribute(format!(".dnc.v1.{name}"), "#[derive(Eq, Hash)]"));
     json::attributes(build, &pool, &operations)?.compile_fds(descriptors)?;
     served_checks(out.join("served"))
 }

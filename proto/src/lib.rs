@@ -28,6 +28,8 @@ pub use self::question::{BadQuestion, ShardQuestion};
 /// The public API, `dnc.v1`.
 #[allow(missing_docs, clippy::all)]
 pub mod v1 {
+    pub use dnc_diagnostic::{Diagnostic, Param, TextList, Value as ParamValue};
+
     tonic::include_proto!("dnc.v1");
     include!(concat!(env!("OUT_DIR"), "/words.rs"));
 

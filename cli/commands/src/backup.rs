@@ -228,7 +228,9 @@ fn restored(done: &BackupResult) -> Vec<String> {
             done.later_changes_through
         ));
     }
-    lines.extend(done.notes.iter().map(|note| format!("note: {}", plain(note))));
+    lines.extend(
+        crate::advice::notes(&done.diagnostics, &done.notes).iter().map(|note| format!("note: {}", plain(note))),
+    );
     lines.push(format!("may be missing: changes from {through} until the old cluster stopped"));
     if done.unconfirmed {
         lines.push(

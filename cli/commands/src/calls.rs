@@ -134,7 +134,7 @@ impl Import {
         }
         let columns: Vec<String> = result.columns.iter().map(|it| format!("{} = {}", it.name, it.meaning)).collect();
         output::note(format_args!("read as: {}", plain(&columns.join("; "))));
-        result.notes.iter().for_each(output::note);
+        crate::advice::notes(&result.diagnostics, &result.notes).iter().for_each(output::note);
         result.lines.iter().try_for_each(|it| output::line(format_args!("line {}: {}", it.line, it.error)))?;
         let (count, done) =
             if self.dry_run { (result.valid, "that would be recorded") } else { (result.applied, "recorded") };

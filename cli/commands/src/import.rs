@@ -195,7 +195,7 @@ fn text(result: &ImportResult) -> Result<()> {
             output::line(format_args!("  read as: {}", file.read_as))?;
         }
     }
-    for note in &result.notes {
+    for note in crate::advice::notes(&result.diagnostics, &result.notes) {
         output::line(format_args!("note: {note}"))?;
     }
     if result.dry_run {

@@ -157,7 +157,7 @@ async fn rotate(asked: Rotate) -> Result<()> {
         keep_expiry: asked.keep_expiry,
     };
     let made = client.rotate_key(request).await.map_err(explain).context("failed to rotate the key")?;
-    made.notes.iter().for_each(output::warning);
+    crate::advice::notes(&made.diagnostics, &made.notes).iter().for_each(output::warning);
     show(&made, &asked.shown, &asked.caller)
 }
 

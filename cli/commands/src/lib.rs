@@ -5,6 +5,7 @@
 
 #![allow(missing_docs, reason = "clap would show the comments as help text")]
 
+pub mod advice;
 pub mod args;
 pub mod audit;
 pub mod backup;
@@ -79,7 +80,8 @@ pub fn plain(text: &str) -> String {
 pub fn explain(error: Error) -> anyhow::Error {
     match &error {
         Error::Status(status) if is_refusal(status.code()) => {
-            Rejection { code: status.code(), message: status.message().to_owned() }.into()
+            let message = error.diagnostic().as_ref().map_or_else(|| status.message().to_owned(), advice::text);
+            Rejection { code: status.code(), message }.into()
         }
         _ => error.into(),
     }

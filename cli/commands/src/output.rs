@@ -76,7 +76,7 @@ pub fn verdict(word: &str) -> String {
 
 /// Prints why a command failed, and gives its exit code.
 pub fn fail(error: &anyhow::Error) -> ExitCode {
-    note(format_args!("error: {error:#}"));
+    note(format_args!("error: {}", crate::advice::error(error)));
     ExitCode::from(FAILED)
 }
 

@@ -93,6 +93,9 @@ pub fn note_failure(why: &Error) {
     for objection in failure.objections.iter().take(AREAS_SHOWN) {
         output::note(format_args!("failed safety check: {}", objection.message));
     }
+    if failure.objections.iter().any(|objection| objection.kind == "drops") {
+        output::note("to add to a partner, litigation or wireless list instead of replacing it, use dnc import --add");
+    }
     if failure.held_version > 0 {
         let (registry, version) = (&failure.registry, failure.held_version);
         output::note(format_args!("to activate it anyway: dnc registry activate {registry} {version} --force"));
@@ -139,7 +142,7 @@ fn print(done: &ActivateVersionResponse, how: Output) -> Result<()> {
                 done.revision,
                 output::thousands(done.numbers)
             ))?;
-            done.notes.iter().for_each(output::note);
+            crate::advice::notes(&done.diagnostics, &done.notes).iter().for_each(output::note);
             Ok(())
         }
     }

@@ -11,6 +11,7 @@ use dnc_core::release::{LEVEL, VERSION};
 use serde_json::json;
 
 use super::grammar;
+use crate::IS_OPTIMIZED;
 
 /// Arguments of `dnc completions`.
 #[derive(clap::Args)]
@@ -71,9 +72,12 @@ impl Man {
 impl Version {
     /// Prints the release, and the feature level, which decides whether it can join a cluster.
     pub fn run(&self) -> Result<ExitCode> {
+        let build = if IS_OPTIMIZED { "" } else { " (unoptimized build, not for production)" };
         match self.output {
-            Output::Text => output::line(format_args!("dnc {VERSION}, feature level {LEVEL}")),
-            Output::Json | Output::Jsonl => output::json(&json!({ "version": VERSION, "level": LEVEL })),
+            Output::Text => output::line(format_args!("dnc {VERSION}, feature level {LEVEL}{build}")),
+            Output::Json | Output::Jsonl => {
+                output::json(&json!({ "version": VERSION, "level": LEVEL, "optimized": IS_OPTIMIZED }))
+            }
         }?;
         Ok(ExitCode::SUCCESS)
     }

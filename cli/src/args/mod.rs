@@ -5,10 +5,7 @@ pub mod manual;
 #[cfg(test)]
 mod reference;
 
-use std::path::PathBuf;
-use std::time::Duration;
-
-use clap::{CommandFactory, Parser, Subcommand, ValueEnum};
+use clap::{CommandFactory, Parser, Subcommand};
 
 /// A self-hosted Do-Not-Call service.
 #[derive(Parser)]

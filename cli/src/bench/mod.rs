@@ -99,6 +99,11 @@ pub async fn run(asked: BenchArgs) -> Result<ExitCode> {
         Some(Generator::Generate(generate)) => tokio::task::spawn_blocking(move || generate::run(&generate)).await?,
         None => {
             asked.load.check()?;
+            if !crate::IS_OPTIMIZED {
+                dnc_commands::output::warning(
+                    "this binary is unoptimized, so its results are far too low; use `make build`",
+                );
+            }
             let report = load::run(&asked.load).await?;
             report.print(asked.load.caller.output)?;
             Ok(report.exit_code())

@@ -131,6 +131,11 @@ pub enum Error {
 // === impl Error ===
 
 impl Error {
+    /// The stable code and the parameters of a router's error.
+    pub fn diagnostic(&self) -> Option<dnc_proto::v1::Diagnostic> {
+        dnc_proto::status::diagnostic_of(self.status()?)
+    }
+
     /// The status that a router ended the request with, if one did.
     pub fn status(&self) -> Option<&Status> {
         match self {
@@ -161,10 +166,13 @@ fn describe(status: &Status) -> String {
     format!("{}: {}", status.code(), status.message())
 }
 
-/// Why the last attempt failed, without its word that it changed nothing: an earlier one may have.
+/// Why the last attempt failed. A router's message may say that nothing was changed, but an earlier attempt may have been applied.
 fn last_attempt(status: &Status) -> String {
-    let said = describe(status);
-    said.split("; nothing was changed").next().unwrap_or(&said).to_owned()
+    match dnc_proto::status::diagnostic_of(status) {
+        Some(diagnostic) => format!("{}: {}", status.code(), diagnostic.code),
+        // Release 0.3 and earlier send only text.
+        None => describe(status).split("; nothing was changed").take(1).collect(),
+    }
 }
 
 // === impl Client ===

@@ -27,7 +27,7 @@ pub enum LineError {
     #[error("a spreadsheet dropped digits from this number: format the column as text and export the list again")]
     Shortened,
     /// `202XXXXXXX`: many numbers at once.
-    #[error("a pattern, not a number: to block a whole area code, use `dnc rule add area_code`")]
+    #[error("a pattern, not a number: to block a whole area code, add a rule")]
     Pattern,
     /// A plus sign in front of the ten digits of a North American number.
     #[error(
@@ -121,16 +121,17 @@ pub enum LineError {
     OtherCountry,
     /// A phone number in a column that had none, or few, in the first rows.
     #[error(
-        "a phone number is in a column that is not read: put \"phone\" in that column's name, or select the phone \
-         columns with --csv-column"
+        "a phone number is in a column that is not read: put \"phone\" in that column's name, or select the \
+         phone columns"
     )]
     UnreadNumber,
     /// A row of a removal file that says that its number must not be called.
-    #[error("the row is marked do-not-call: delete it, or pass --csv-column to remove the numbers of all rows")]
+    #[error("the row is marked do-not-call: delete it, or select the phone columns to remove the numbers of all rows")]
     MarkedDoNotCall,
     /// A row of a removal file with a decision other than yes.
     #[error(
-        "a yes/no or status column does not clearly approve this removal: delete the row, or pass --csv-column to remove the numbers of all rows"
+        "a yes/no or status column does not clearly approve this removal: delete the row, or select the phone \
+         columns to remove the numbers of all rows"
     )]
     NotApproved,
 }
@@ -154,7 +155,7 @@ pub enum ListFileError {
     #[error(
         "{file}: unknown format; expected one number per line, a change list, XML with <list>, <ac> and <ph> \
          tags, vCards, or a header with a column such as phone, mobile or number. Name the number column phone, \
-         or select it with csv_column (--csv-column 2)"
+         or select it"
     )]
     UnknownFormat {
         /// The file's name.
@@ -202,10 +203,7 @@ pub enum ListFileError {
         parts: String,
     },
     /// Flag or status columns that leave open which rows belong on the list.
-    #[error(
-        "{file} line {line}: {why}; keep only the rows that must not be called, and select their phone columns with \
-         csv_column (--csv-column)"
-    )]
+    #[error("{file} line {line}: {why}; keep only the rows that must not be called, and select their phone columns")]
     UnclearRows {
         /// The file's name.
         file: String,
@@ -254,8 +252,8 @@ pub enum ListFileError {
     MappingAndFormat(Format),
     /// The mapping has no column for times, and nothing else says when the changes happened.
     #[error(
-        "{file}: cannot date this change list: its rows have no timestamps and its name has no date; set the list \
-         date (dnc import --list-date)"
+        "{file}: cannot date this change list: its rows have no timestamps and its name has no date; set the \
+         list date"
     )]
     ChangeTime {
         /// The file's name.
@@ -263,8 +261,7 @@ pub enum ListFileError {
     },
     /// Too many lines gave no number.
     #[error(
-        "too many invalid lines (at least {count}, limit {max}): {}; fix the file or raise the limit \
-         (dnc import --max-bad-lines)",
+        "too many invalid lines (at least {count}, limit {max}): {}; fix the file or raise the limit",
         list(.first)
     )]
     TooManyBadLines {
@@ -376,7 +373,7 @@ pub enum ListFileError {
         file: String,
     },
     /// A column that the user selected is not in the file.
-    #[error("{file}: a selected phone column is not in the file ({columns}); correct csv_column (--csv-column)")]
+    #[error("{file}: a selected phone column is not in the file ({columns}); correct the selection")]
     NoSuchColumn {
         /// The file's name.
         file: String,
@@ -386,7 +383,7 @@ pub enum ListFileError {
     /// No column that holds the numbers, or several of which one may hold those of the callers.
     #[error(
         "{file}: cannot determine the phone number column ({}); keep a single number column named phone, or \
-         select the columns with csv_column (--csv-column)",
+         select the columns",
         columns(.found)
     )]
     Column {
@@ -397,9 +394,8 @@ pub enum ListFileError {
     },
     /// A list of deletions and nothing else, which nobody called a change list.
     #[error(
-        "{file}: every line ends in D; if D means \"do not call\", add a header such as phone,date,code or remove \
-         the other columns; if D means \"delete\", import it with the format `change` (dnc import --format \
-         change)"
+        "{file}: every line ends in D; if D means \"do not call\", add a header such as phone,date,code or \
+         remove the other columns; if D means \"delete\", import it with the format `change`"
     )]
     OnlyDeletions {
         /// The file's name.

@@ -45,6 +45,7 @@ mod pattern;
 mod plain;
 mod preview;
 mod read_as;
+mod reasons;
 mod records;
 mod reject_table;
 mod rejects;
@@ -73,6 +74,7 @@ pub use dnc_core::list_name::{BadNamePattern, Declared, NamePattern, declared_by
 pub use dnc_core::registry::{Format, UnknownFormatName};
 pub use entry::{Action, Entry, ListChange, ListKind};
 pub use error::{LineError, ListFileError, SinkError};
+use input::Input;
 pub use leads::{LeadPhone, LeadRow, LeadSink, LeadTable, leads};
 pub use mapping::{
     ActionColumn, BadMapping, Columns, Layout, Mapping, NumberColumns, Position, TimeColumn, TimeFormat,
@@ -81,13 +83,12 @@ pub use options::{Options, Purpose};
 pub use plain::{Cells, table, table_with_local_times};
 pub use preview::{FilePreview, Preview, preview};
 pub use read_as::ReadAs;
+pub use reasons::reading_notes;
 pub use reject_table::RejectTable;
 pub use rejects::{REASON_COLUMN, Rejects};
 pub use rows::{FileRow, rows};
 pub use split::cell_spans;
 pub use summary::{BadLine, FileSummary, Summary, Times};
-
-use input::Input;
 use tally::{Sink, Tally};
 use walk::{Part, walk};
 

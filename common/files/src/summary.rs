@@ -51,6 +51,8 @@ pub struct FileSummary {
     pub lines: u64,
     /// Bad lines among them.
     pub bad_count: u64,
+    /// Whether one of them is a last line that seems truncated.
+    pub is_truncated: bool,
     /// What was decided about it.
     pub read_as: ReadAs,
 }

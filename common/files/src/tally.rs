@@ -1,5 +1,8 @@
 //! Counts what a reading yields, and judges it: the scope of each number, the limit on bad lines.
 
+use dnc_core::area::Area;
+use dnc_core::number::PhoneNumber;
+
 use super::error::SinkError;
 use super::name::printable;
 use super::rejects::{GivenBack, Rejects};
@@ -9,8 +12,6 @@ use super::{
     Action, BadLine, Declared, Encoding, Entry, FileSummary, Format, LineError, ListChange, ListFileError, ListKind,
     Options, ReadAs, Summary,
 };
-use dnc_core::area::Area;
-use dnc_core::number::PhoneNumber;
 
 /// Headers longer than this are cut in previews.
 const MAX_HEADER_CHARS: usize = 1_000;
@@ -135,6 +136,7 @@ impl<'a> Tally<'a> {
             times: None,
             lines: 0,
             bad_count: 0,
+            is_truncated: false,
             read_as: ReadAs::default(),
         });
         Ok(())
@@ -270,6 +272,7 @@ impl<'a> Tally<'a> {
             return Err(ListFileError::FatalLine(bad));
         }
         file.bad_count += 1;
+        file.is_truncated |= why == LineError::CutOff;
         if why == LineError::CutOff && self.rejects_truncated {
             return Err(ListFileError::Truncated(bad));
         }

@@ -27,6 +27,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_core::failure::{Failure, Kind};
+use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_files::{ListFileError, SinkError};
 use jiff::Timestamp;
 use tokio_util::sync::CancellationToken;
@@ -161,5 +162,17 @@ impl Failure for Error {
 
     fn retry_after(&self) -> Option<Duration> {
         if let Self::Check(error) = self { error.retry_after } else { None }
+    }
+}
+
+impl Diagnose for Error {
+    fn reason(&self) -> Reason {
+        match self {
+            Self::Input(why) => why.reason(),
+            Self::Unsuitable(..) => reason!("file_unsuitable"),
+            Self::Check(..) => reason!("check_failed"),
+            Self::Output(..) => reason!("spool_failed"),
+            Self::Canceled => reason!("canceled"),
+        }
     }
 }

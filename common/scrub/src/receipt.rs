@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
 
+use dnc_diagnostic::{Diagnostic, reason};
 use dnc_files::LeadTable;
 use dnc_proto::v1::{self, PackedVerdict};
 use jiff::Timestamp;
@@ -58,6 +59,8 @@ pub struct Receipt {
     pub numbers_unknown: u64,
     /// The most frequent cause of UNKNOWN, and how to fix it.
     pub unknown_advice: Option<String>,
+    /// The same cause with a code, and without advice for the command line.
+    pub unknown_cause: Option<Diagnostic>,
     /// The numbers and invalid values that were removed from clean rows.
     pub numbers_blanked: u64,
     /// The cells that got an apostrophe so that a spreadsheet does not run them.
@@ -66,6 +69,8 @@ pub struct Receipt {
     pub lists: Vec<ListUsed>,
     /// What was skipped or assumed, and conditions of the verdicts such as waivers.
     pub notes: Vec<String>,
+    /// The same as `notes`, with codes and parameters.
+    pub diagnostics: Vec<Diagnostic>,
 }
 
 /// A file's name, size and checksum.
@@ -127,9 +132,9 @@ pub struct Tally {
     valid_until: Option<i64>,
     /// A router of release 0.2 responded, which does not report expiry times.
     has_old_router: bool,
-    unknown_causes: BTreeMap<String, u64>,
+    unknown_causes: BTreeMap<(Diagnostic, String), u64>,
     lists: BTreeSet<ListUsed>,
-    notes: BTreeSet<String>,
+    notes: BTreeSet<Diagnostic>,
 }
 
 impl FileDigest {
@@ -155,7 +160,7 @@ impl TableSummary {
 impl Tally {
     pub fn add_table(&mut self, table: &LeadTable) {
         self.tables.push(TableSummary::of(table));
-        self.notes.extend(table.notes.iter().cloned());
+        self.notes.extend(dnc_files::reading_notes(table.notes.clone()));
     }
 
     pub fn add_batch(&mut self, outcomes: &Outcomes) {
@@ -176,7 +181,11 @@ impl Tally {
                     list_date: list_date.clone(),
                 });
             }
-            self.notes.extend(answer.notes.iter().take(MAX_MESSAGES.saturating_sub(self.notes.len())).cloned());
+            self.notes.extend(
+                dnc_diagnostic::received(&answer.diagnostics, &answer.notes)
+                    .into_iter()
+                    .take(MAX_MESSAGES.saturating_sub(self.notes.len())),
+            );
             if *verdict == Verdict::Unknown {
                 self.numbers_unknown += count;
                 let cause = advice(answer);
@@ -224,10 +233,14 @@ impl Tally {
         outputs: Vec<FileDigest>,
         notes: Vec<String>,
     ) -> Receipt {
-        self.notes.extend(notes);
+        self.notes.extend(dnc_files::reading_notes(notes));
+        let unknown = self.unknown_causes.into_iter().max_by_key(|(_, count)| *count).map(|(cause, _)| cause);
         if self.has_old_router {
             self.valid_until = None;
-            self.notes.insert("a router is too old to report when lists expire; see the list dates".into());
+            self.notes.insert(
+                reason!("expiration_unknown")
+                    .message("a router is too old to report when lists expire; see the list dates"),
+            );
         }
         Receipt {
             scrub_id: scrub.id.clone(),
@@ -247,28 +260,41 @@ impl Tally {
             blocked_by_reason: self.blocked_by_reason,
             numbers_checked: self.numbers_checked,
             numbers_unknown: self.numbers_unknown,
-            unknown_advice: self.unknown_causes.into_iter().max_by_key(|(_, count)| *count).map(|(cause, _)| cause),
+            unknown_advice: unknown.as_ref().map(|(cause, advice)| format!("{cause}; {advice}")),
+            unknown_cause: unknown.map(|(cause, _)| cause),
             numbers_blanked: self.numbers_blanked,
             formulas_escaped: self.formulas_escaped,
             lists: self.lists.into_iter().collect(),
-            notes: self.notes.into_iter().collect(),
+            notes: dnc_diagnostic::messages(&self.notes),
+            diagnostics: self.notes.into_iter().collect(),
         }
     }
 }
 
 /// Why a number is UNKNOWN, and what to do.
-fn advice(answer: &v1::PackedAnswer) -> String {
-    match (answer.missing.first(), answer.verdict()) {
-        (Some(missing), _) => format!("{}; {}", missing.message, missing.remedy),
+fn advice(answer: &v1::PackedAnswer) -> (Diagnostic, String) {
+    let (reason, message, advice) = match (answer.missing.first(), answer.verdict()) {
+        (Some(missing), _) => (
+            reason!("list_missing", registry = missing.registry, fault = missing.fault),
+            &*missing.message,
+            &*missing.remedy,
+        ),
         (None, PackedVerdict::Unavailable) => {
-            "a shard is unavailable; see `dnc cluster status`, then scrub again".into()
+            (reason!("shard_unavailable"), "a shard is unavailable", "see `dnc cluster status`, then scrub again")
         }
-        (None, PackedVerdict::Restored) => {
-            "the cluster was restored from a backup; re-enter the later opt-outs, then run `dnc backup confirm`".into()
+        (None, PackedVerdict::Restored) => (
+            reason!("restore_unconfirmed"),
+            "the cluster was restored from a backup",
+            "re-enter the later opt-outs, then run `dnc backup confirm`",
+        ),
+        (None, PackedVerdict::NoConsent) => (
+            reason!("no_consent"),
+            "the consent that this kind of call needs is not on record",
+            "import your consents, or name the calls' brand or technology",
+        ),
+        (None, _) => {
+            (reason!("unspecified"), "the cause was not reported", "check one of these numbers with `dnc check`")
         }
-        (None, PackedVerdict::NoConsent) => {
-            "the consent that this kind of call needs is not on record; import your consents, or name the calls' brand or technology".into()
-        }
-        (None, _) => "check one of these numbers with `dnc check` to see the cause".into(),
-    }
+    };
+    (reason.message(message), advice.into())
 }

@@ -125,7 +125,7 @@ fn rows_are_split_and_the_receipt_accounts_for_all_of_them() {
     assert_eq!(receipt["outputs"][0]["bytes"], scrubbed.files["clean.csv"].len());
     assert_eq!(receipt["lists"][0]["version"], 7);
     let page = scrubbed.text("receipt.html");
-    assert!(page.contains("&lt;leads&gt;") && !page.contains("5550100"), "{page}");
+    assert!(page.contains("&#60;leads&#62;") && !page.contains("5550100"), "{page}");
     // The exempt number is in a blocked row, so no clean row relies on its exemption.
     assert_eq!(scrubbed.receipt.unwrap().valid_until.unwrap().as_second(), LIST_EXPIRES);
 }

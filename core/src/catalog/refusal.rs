@@ -1,5 +1,6 @@
 //! Why the meta group refuses what was proposed to it.
 
+use dnc_diagnostic::{Diagnose, Reason, reason};
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{NodeId, ShardId};
@@ -234,8 +235,8 @@ pub enum Refusal {
     ShareUsed(String),
     /// The cluster stays empty for a restore.
     #[error(
-        "this cluster replaces another one, and accepts only opt-outs until it is restored: run `dnc backup restore \
-         LOCATION --latest --with-keys`, or `dnc backup start-fresh` to give up the other cluster's data"
+        "this cluster replaces another one, and accepts only opt-outs until it is restored: restore it, or start \
+         fresh without the other cluster's data"
     )]
     AwaitingRestore,
 }
@@ -245,5 +246,71 @@ pub enum Refusal {
 impl From<BadName> for Refusal {
     fn from(why: BadName) -> Self {
         Refusal::BadName(why.to_string())
+    }
+}
+
+impl Diagnose for Refusal {
+    fn reason(&self) -> Reason {
+        match self {
+            Self::NotFounded => reason!("not_bootstrapped"),
+            Self::BadFounding => reason!("invalid_bootstrap"),
+            Self::NameTaken => reason!("registry_exists"),
+            Self::BadName(..) => reason!("invalid_name"),
+            Self::Full(resource) => reason!("catalog_full", resource),
+            Self::UnknownRegistry => reason!("registry_not_found"),
+            Self::UnknownVersion => reason!("version_not_found"),
+            Self::LiveRegistry(..) | Self::CoversNothing(..) | Self::AlwaysEnforced => reason!("not_for_registry_type"),
+            Self::Superseded => reason!("version_superseded"),
+            Self::NotSealed => reason!("version_incomplete"),
+            Self::IsSealed => reason!("version_complete"),
+            Self::IsParent | Self::IsActive => reason!("version_in_use"),
+            Self::Retired => reason!("registry_retired"),
+            Self::Required(tenant) => reason!("registry_required", tenant),
+            Self::Edited => reason!("concurrent_change"),
+            Self::UnknownTenant => reason!("tenant_not_found"),
+            Self::TenantNameTaken => reason!("tenant_exists"),
+            Self::NotTheirs => reason!("other_tenant"),
+            Self::UnknownRule => reason!("rule_not_found"),
+            Self::RuleIdTaken => reason!("rule_exists"),
+            Self::BadRule => reason!("value_too_long"),
+            Self::Syncing(router) => reason!("sync_in_progress", router),
+            Self::SyncEnded => reason!("sync_finished"),
+            Self::BadClaim | Self::BadShardMap | Self::BadKey => reason!("internal"),
+            Self::IsDiscarded => reason!("version_discarded"),
+            Self::AlreadyPlaced => reason!("shards_placed"),
+            Self::UnknownNode(node) => reason!("node_not_found", node),
+            Self::NodeServes(node) => reason!("node_in_service", node),
+            Self::NodeHolds(node) => reason!("node_has_replicas", node),
+            Self::UnknownFolder => reason!("node_not_found"),
+            Self::NoRepair(node) => reason!("repair_not_found", node),
+            Self::PlanUnderWay => reason!("plan_in_progress"),
+            Self::BadPlan(..) => reason!("invalid_plan"),
+            Self::UnknownPlan => reason!("plan_not_found"),
+            Self::NotEmpty(..) => reason!("cluster_not_empty"),
+            Self::Restoring => reason!("restore_in_progress"),
+            Self::NoRestore | Self::NotRestored => reason!("restore_not_found"),
+            Self::BadRestore(..) => reason!("backup_corrupt"),
+            Self::Needed(node, shard) => reason!("node_needed_for_quorum", node, shard = shard.0),
+            Self::GaveUp(node) => reason!("node_retired", node),
+            Self::Gone(node) => reason!("node_lost", node),
+            Self::BadRecovery(..) => reason!("invalid_recovery"),
+            Self::UnknownVoter(voter) => reason!("voter_not_found", voter),
+            Self::VoterStays(voter, _) => reason!("voter_not_replaced", voter),
+            Self::LevelStays { now: level, .. } => reason!("level_not_raised", level),
+            Self::LevelRaised(level) => reason!("level_already_raised", level),
+            Self::OldRelease { cluster: level, .. } => reason!("release_too_old", level),
+            Self::VoterNotAdded(voter, _) => reason!("voter_not_added", voter),
+            Self::VoterNotRemoved(voter, _) => reason!("voter_not_removed", voter),
+            Self::LevelTooLow { needed: level, .. } => reason!("upgrade_required", level),
+            Self::UnknownKey => reason!("key_not_found"),
+            Self::KeyEnded => reason!("key_expired"),
+            Self::NoLog => reason!("audit_off"),
+            Self::OtherLog => reason!("other_audit_log"),
+            Self::ArchiveBehind => reason!("archive_behind"),
+            Self::UnknownWebhook => reason!("webhook_not_found"),
+            Self::WebhookNameTaken => reason!("webhook_exists"),
+            Self::ShareUsed(resource) => reason!("tenant_quota_exceeded", resource),
+            Self::AwaitingRestore => reason!("awaiting_restore"),
+        }
     }
 }

@@ -1,5 +1,6 @@
 //! What a shard answers to a command.
 
+use dnc_diagnostic::{Diagnose, Reason, reason};
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
@@ -156,15 +157,15 @@ pub enum ShardRefusal {
     /// An exemption that rests on what a person's request has ended.
     #[error(
         "the consumer opted out, which ended earlier exemptions: the purchase, inquiry or consent must be dated \
-         after {0}, which covers every time zone. If it did follow the opt-out, or the opt-out was a mistake, grant this exemption individually \
-         with `force` (dnc exempt grant --force)"
+         after {0}, which covers every time zone. If it did follow the opt-out, or the opt-out was a mistake, \
+         force this exemption individually"
     )]
     OptedOut(Date),
     /// An exemption that rests on no later day than that on which others of the number were revoked.
     #[error(
-        "this number's exemptions were revoked: the purchase, inquiry or consent must be dated after {0}, which covers every time zone. If it \
-         did follow the revocation, or the revocation was a mistake, grant this exemption individually with \
-         `force` (dnc exempt grant --force)"
+        "this number's exemptions were revoked: the purchase, inquiry or consent must be dated after {0}, which \
+         covers every time zone. If it did follow the revocation, or the revocation was a mistake, force this \
+         exemption individually"
     )]
     Revoked(Date),
     /// An exemption of several that says less than the one that stands.
@@ -178,8 +179,7 @@ pub enum ShardRefusal {
     Overtaken,
     /// An exemption that an earlier file of its source withdrew.
     #[error(
-        "not applied: a newer file withdrew this exemption, dated {0}. To restore it, use a later date, `dnc \
-         exempt import --restore-withdrawn`, or `dnc exempt grant --force` for a single number"
+        "not applied: a newer file withdrew this exemption, dated {0}. To restore it, use a later date, or force it"
     )]
     Withdrawn(Date),
 }
@@ -191,5 +191,29 @@ impl std::ops::AddAssign for Changed {
         self.added += other.added;
         self.dropped += other.dropped;
         self.unchanged += other.unchanged;
+    }
+}
+
+impl Diagnose for ShardRefusal {
+    fn reason(&self) -> Reason {
+        match self {
+            Self::Sealed => reason!("version_complete"),
+            Self::Dropped => reason!("version_discarded"),
+            Self::BadRun | Self::WrongShard | Self::BadBatch(..) | Self::BadDetails | Self::OtherAncestry => {
+                reason!("internal")
+            }
+            Self::RequestReused => reason!("request_id_reused"),
+            Self::TooManyEntries(limit) => reason!("too_many_entries", limit),
+            Self::Kept => reason!("version_in_use"),
+            Self::Ended => reason!("entry_since_removed"),
+            Self::TooLarge => reason!("value_too_long"),
+            Self::NoParent => reason!("version_incomplete"),
+            Self::OptedOut(date) => reason!("exemption_before_opt_out", date = date.to_string()),
+            Self::Revoked(date) => reason!("exemption_before_revocation", date = date.to_string()),
+            Self::Later(date) => reason!("exemption_superseded", date = date.to_string()),
+            Self::JournalFull => reason!("archive_behind"),
+            Self::Overtaken => reason!("concurrent_change"),
+            Self::Withdrawn(date) => reason!("exemption_withdrawn", date = date.to_string()),
+        }
     }
 }

@@ -12,12 +12,7 @@ const PAUSE_MS: u64 = 3_600_000;
 
 /// The next plan and its reason, if one is needed. `steady` are the nodes that have been up and writable for a while. Replicas move
 /// only between those, and only if all replicas of their shard are on them.
-pub fn next(
-    catalog: &Catalog,
-    steady: &BTreeSet<NodeId>,
-    rebalances: bool,
-    now_ms: u64,
-) -> Option<(&'static str, Vec<Move>)> {
+pub fn next(catalog: &Catalog, steady: &BTreeSet<NodeId>, rebalances: bool, now_ms: u64) -> Option<(Goal, Vec<Move>)> {
     let is_paused = catalog.moves.past.last().is_some_and(|last| last.dropped > 0 && now_ms < last.ended_ms + PAUSE_MS);
     let is_recovering = !catalog.moves.repairs.is_empty() || !catalog.recoveries.vacant.is_empty();
     if is_paused || is_recovering || catalog.moves.plan.is_some() || catalog.restoring.is_some() {
@@ -31,12 +26,37 @@ pub fn next(
     let is_steady = |nodes: &[NodeId]| nodes.iter().all(|node| steady.contains(node));
     let mut moves = plan::across_zones(replicas, &sites);
     moves.retain(|step| is_steady(catalog.shard_map.replicas(step.shard)));
-    let mut why = "spread replicas across zones";
+    let mut goal = Goal::SpreadAcrossZones;
     if moves.is_empty() && rebalances && replicas.iter().all(|nodes| is_steady(nodes)) {
-        (why, moves) = ("automatic rebalancing", plan::plan(replicas, &sites).ok()?);
+        (goal, moves) = (Goal::Rebalance, plan::plan(replicas, &sites).ok()?);
     }
     moves.truncate(MAX_MOVES);
-    (!moves.is_empty()).then_some((why, moves))
+    (!moves.is_empty()).then_some((goal, moves))
+}
+
+/// What an automatic plan improves. Such a plan is optional, so it gives way to a repair.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Goal {
+    /// No zone has a majority of a shard.
+    SpreadAcrossZones,
+    /// All nodes have about the same number of replicas.
+    #[default]
+    Rebalance,
+}
+
+impl Goal {
+    /// The plan's purpose in the catalog. Release 0.3 has stored these values, so they must not change.
+    pub fn stored_name(self) -> &'static str {
+        match self {
+            Self::SpreadAcrossZones => "spread replicas across zones",
+            Self::Rebalance => "automatic rebalancing",
+        }
+    }
+
+    /// The goal of a stored plan, if it is an automatic one.
+    pub fn of(purpose: &crate::catalog::Purpose) -> Option<Self> {
+        [Self::SpreadAcrossZones, Self::Rebalance].into_iter().find(|goal| goal.stored_name() == purpose.why)
+    }
 }
 
 #[cfg(test)]

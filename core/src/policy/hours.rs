@@ -199,6 +199,26 @@ impl HoursRule {
     }
 }
 
+impl Restriction<'_> {
+    /// A stable name for the kind of restriction.
+    pub fn code(&self) -> &'static str {
+        match self {
+            Self::NoRule(_) => "no_rule",
+            Self::Closure(_) => "closure",
+            Self::Window(..) => "outside_window",
+        }
+    }
+
+    /// The code of the country or state whose rule or closure applies.
+    pub fn place(&self) -> Option<String> {
+        match self {
+            Self::NoRule(_) => None,
+            Self::Closure(closure) => Some(closure.place.to_string()),
+            Self::Window(rule, ..) => Some(rule.place.to_string()),
+        }
+    }
+}
+
 impl fmt::Display for Restriction<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {

@@ -90,8 +90,8 @@ impl Objection {
             Objection::Older { .. } => "load the newest list",
             Objection::Gap { .. } => "load the missing change lists and then these again, or load the full list",
             Objection::Drops { .. } => {
-                "confirm that the list is complete and is for this registry; to add to a partner, litigation or \
-                 wireless list instead of replacing it, use dnc import --add"
+                "confirm that the list is complete and is for this registry; a partner, litigation or wireless \
+                 list can also be added to instead of replaced"
             }
             Objection::Grows { .. } => "confirm that the list is for this registry",
             Objection::Empty { .. } => "cover only the area codes that the list is for",

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use dnc_diagnostic::{Diagnostic, reason};
 use jiff::civil::Date;
 
 use crate::number::PhoneNumber;
@@ -64,7 +65,7 @@ pub(super) struct Search<'a> {
     /// The fewest days after today for which a list that must be current stays so.
     pub(super) days_left: Option<i64>,
     found: Vec<Missing>,
-    waivers: Vec<String>,
+    waivers: Vec<Diagnostic>,
 }
 
 // === impl Search ===
@@ -93,8 +94,9 @@ impl<'a> Search<'a> {
             && self.fault(registry, without).is_some()
         {
             let (name, because) = (&registry.name, &waiver.because);
-            self.waivers
-                .push(format!("registry {name} has no current list for this area code, which is waived: {because}"));
+            self.waivers.push(reason!("waiver", registry = name).message(format!(
+                "registry {name} has no current list for this area code, which is waived: {because}"
+            )));
         }
     }
 
@@ -117,7 +119,7 @@ impl<'a> Search<'a> {
     }
 
     /// All that is missing, including what the tenant requires; and a note for each waiver without which more would be missing.
-    pub(super) fn finish(mut self) -> (Vec<Missing>, Vec<String>) {
+    pub(super) fn finish(mut self) -> (Vec<Missing>, Vec<Diagnostic>) {
         let requires = &self.tenant.terms.requires;
         if requires.federal && !self.federal {
             self.require_federal();

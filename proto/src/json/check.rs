@@ -41,6 +41,9 @@ pub struct CheckAnswer<'a> {
     /// What the verdict depends on that a client might not expect, such as a waiver.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     notes: &'a [String],
+    /// The same as `notes`, with codes and parameters.
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    diagnostics: &'a [crate::v1::Diagnostic],
     /// The verdict of the lists, opt-outs and rules alone. It is CLEAR when an enforced policy makes `verdict` UNKNOWN.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(pattern = "^(CLEAR|LISTED|UNKNOWN)$")]
@@ -142,6 +145,7 @@ impl<'a> CheckAnswer<'a> {
             exemption: answer.exemption.as_ref(),
             missing: &answer.missing,
             notes: &answer.notes,
+            diagnostics: &answer.diagnostics,
             list_verdict: Some(answer.list_verdict()).filter(|it| *it != Verdict::Unspecified).map(verdict_word),
             hours: answer.hours.as_ref(),
             consent: answer.consent.as_ref(),

@@ -39,6 +39,9 @@ pub struct ImportResult {
     #[serde(skip_serializing_if = "is_zero")]
     kept_additions: u64,
     notes: Vec<String>,
+    /// The same as `notes`, with codes and parameters.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    diagnostics: Vec<v1::Diagnostic>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     previews: Vec<v1::ListPreview>,
     /// The rejected lines, if requested, as CSV with the reason in the last column.
@@ -81,6 +84,7 @@ impl From<v1::ImportResult> for ImportResult {
             forced: result.forced,
             kept_additions: result.kept_additions,
             notes: result.notes,
+            diagnostics: result.diagnostics,
             previews: result.previews,
             rejects: result.rejects,
             rejects_left_out: result.rejects_left_out,

@@ -36,8 +36,6 @@ const IDLE: Duration = Duration::from_secs(1);
 const CHANGE: Duration = Duration::from_secs(5);
 /// Leaderships are made even only while every node has answered for so long: not during a restart of one after another.
 const CALM: Duration = Duration::from_secs(10);
-/// The reasons that [`automatic::next`] gives its plans.
-const OPTIONAL_PLANS: [&str; 2] = ["spread replicas across zones", "automatic rebalancing"];
 
 impl Options {
     /// What is done for nodes, as a voter was told.
@@ -320,11 +318,11 @@ impl Watch {
     fn improvement<V: Voter>(&self, voter: &V, catalog: &Catalog, rebalances: bool) -> Option<Change> {
         let steady = self.up_since.iter().filter(|(_, since)| since.elapsed() >= CALM).map(|(node, _)| *node).collect();
         let made_ms = voter.now_ms();
-        let (why, moves) = automatic::next(catalog, &steady, rebalances, made_ms)
+        let (goal, moves) = automatic::next(catalog, &steady, rebalances, made_ms)
             .filter(|_| !dnc_planted::is(dnc_planted::Bug::ZonesNotRespread))?;
         Some(Change::AdoptPlan {
             id: voter.new_id(),
-            purpose: Purpose { why: why.into(), throttle: 0, made_ms },
+            purpose: Purpose { why: goal.stored_name().into(), throttle: 0, made_ms },
             moves,
         })
     }
@@ -369,7 +367,7 @@ impl Watch {
 /// The running plan, if it only improves placement and waits for a node that is down.
 fn stalled_optional_plan(catalog: &Catalog, away: &BTreeSet<NodeId>) -> Option<RequestId> {
     let plan = catalog.moves.plan.as_ref()?;
-    let is_optional = OPTIONAL_PLANS.contains(&plan.purpose.why.as_str());
+    let is_optional = automatic::Goal::of(&plan.purpose).is_some();
     (is_optional && !plan.cancelled && plan.left.iter().any(|step| away.contains(&step.to))).then_some(plan.id)
 }
 
@@ -404,7 +402,7 @@ mod tests {
         }
         catalog.apply(Change::PlaceShards(ShardMap { replicas: vec![nodes.to_vec(); 4] }));
         let (own, moves) = automatic::next(&catalog, &BTreeSet::from([1, 2, 3, 4]), true, 0).expect("a plan");
-        let purpose = Purpose { why: why.unwrap_or(own).into(), throttle: 0, made_ms: 0 };
+        let purpose = Purpose { why: why.unwrap_or(own.stored_name()).into(), throttle: 0, made_ms: 0 };
         catalog.apply(Change::AdoptPlan { id: RequestId(7), purpose, moves });
         catalog
     }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use dnc_core::failure::{Failure, Invalid, Kind};
+use dnc_diagnostic::{Diagnose, Reason};
 use dnc_proto::v1;
 
 /// The result of an operation.
@@ -17,6 +18,7 @@ pub struct Error(pub Box<Details>);
 pub struct Details {
     kind: Kind,
     message: String,
+    reason: Reason,
     retry_after: Option<Duration>,
     invalid: Option<Invalid>,
     /// The bad lines or failed safety checks of an import or activation.
@@ -29,6 +31,7 @@ impl Error {
         Self(Box::new(Details {
             kind: failure.kind(),
             message: failure.to_string(),
+            reason: failure.reason(),
             retry_after: failure.retry_after(),
             invalid: failure.invalid().cloned(),
             import: None,
@@ -68,5 +71,11 @@ impl Failure for Details {
 
     fn invalid(&self) -> Option<&Invalid> {
         self.invalid.as_ref()
+    }
+}
+
+impl Diagnose for Details {
+    fn reason(&self) -> Reason {
+        self.reason.clone()
     }
 }

@@ -6,6 +6,7 @@ use dnc_core::catalog::Catalog;
 use dnc_core::ids::TenantId;
 use dnc_core::registry::Registry;
 use dnc_core::tenant::Tenant;
+use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proto::v1;
 pub use dnc_read::answer::at;
 
@@ -20,11 +21,11 @@ pub fn tenant_name(catalog: &Catalog, id: TenantId) -> String {
 }
 
 /// The warning that a tenant has neither subscribed to a registry nor declined it.
-pub fn undecided_note(Tenant { name: tenant, .. }: &Tenant, Registry { name: registry, .. }: &Registry) -> String {
-    format!(
-        "tenant {tenant} has neither subscribed to all of {registry} nor declined it, so numbers on that list are UNKNOWN for it; \
-         run `dnc tenant update {tenant} --subscribe {registry}=all` or `dnc tenant update {tenant} --declines {registry}`"
-    )
+pub fn undecided_note(Tenant { name: tenant, .. }: &Tenant, Registry { name: registry, .. }: &Registry) -> Diagnostic {
+    reason!("subscription_undecided", tenant, registry).message(format!(
+        "tenant {tenant} has neither subscribed to all of {registry} nor declined it, so numbers on that list \
+         are UNKNOWN for it"
+    ))
 }
 
 /// A policy as a message.
@@ -36,4 +37,26 @@ pub fn audit_policy(policy: &Policy) -> v1::AuditPolicy {
         keep_calls_days: policy.keep_calls.into(),
         hold: policy.hold.clone().unwrap_or_default(),
     }
+}
+
+/// The released text of a registry's or a tenant's `notes`, which ends with the command that resolves each. Current front ends
+/// read `diagnostics` instead.
+pub fn released_notes(diagnostics: &[Diagnostic]) -> Vec<String> {
+    let text = |note: &Diagnostic| {
+        let [registry, tenant] = ["registry", "tenant"].map(|name| note.params.get(name).cloned().unwrap_or_default());
+        match note.code.as_str() {
+            "federal_coverage_gap" | "list_expired" => format!("{note}: dnc import --registry {registry} FILE"),
+            "coverage_gap" => format!(
+                "{note}: dnc import --registry {registry} FILE; or, if it is not needed there: dnc registry update \
+                 {registry} --waive AREAS --because REASON"
+            ),
+            "registry_disabled" => format!("{note}: dnc registry update {registry} --enabled true"),
+            "subscription_undecided" => format!(
+                "{note}; run `dnc tenant update {tenant} --subscribe {registry}=all` or `dnc tenant update {tenant} \
+                 --declines {registry}`"
+            ),
+            _ => note.to_string(),
+        }
+    };
+    diagnostics.iter().map(text).collect()
 }

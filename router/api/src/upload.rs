@@ -9,6 +9,7 @@ use axum::body::Body;
 use axum::http::{HeaderMap, StatusCode};
 use dnc_cluster::shares::{Account, Permit};
 use dnc_core::failure::{Failure, Invalid, Kind};
+use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_files::ColumnMapping;
 use dnc_proto::v1;
 use futures::{Stream, StreamExt, TryStreamExt};
@@ -157,7 +158,8 @@ pub fn chunks(
 }
 
 /// The REST response to an upload.
-pub fn response(result: v1::UploadResult) -> (StatusCode, Json<v1::UploadResult>) {
+pub fn response(mut result: v1::UploadResult) -> (StatusCode, Json<v1::UploadResult>) {
+    result.notes = result.diagnostics.iter().map(|note| crate::rest::ADVICE.render(note)).collect();
     (if result.rejected > 0 { StatusCode::MULTI_STATUS } else { StatusCode::OK }, Json(result))
 }
 
@@ -180,4 +182,15 @@ macro_rules! header_and_file {
         let file = receive($call, &header.file_name, header.default_country, chunks).await?;
         (header, file)
     }};
+}
+
+impl Diagnose for UploadError {
+    fn reason(&self) -> Reason {
+        match self {
+            Self::Busy(..) => reason!("too_many_jobs"),
+            Self::TooLarge(limit) => reason!("file_too_large", limit),
+            Self::Interrupted => reason!("upload_interrupted"),
+            Self::Spool(..) => reason!("spool_failed"),
+        }
+    }
 }

@@ -10,12 +10,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_core::catalog::{Catalog, Change, Decision, Refusal};
+use dnc_core::failure::{Failure, Kind};
+use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_meta_client::{CatalogSnapshot, ProposeError};
 use dnc_planted::Bug;
 use tokio::time::Instant;
 
 use crate::cluster::SharedCluster;
-use dnc_core::failure::{Failure, Kind};
 
 /// Time for one request, all that it proposes together: less than REST gives it.
 const REQUEST: Duration = Duration::from_secs(12);
@@ -159,6 +160,18 @@ pub async fn recent(cluster: &SharedCluster, f: impl Fn(&Catalog) -> bool + Send
 
 fn left(deadline: Instant) -> Duration {
     deadline.saturating_duration_since(Instant::now())
+}
+
+impl Diagnose for ChangeError {
+    fn reason(&self) -> Reason {
+        match self {
+            Self::Refused(why) => why.reason(),
+            Self::NotTaken(..) => reason!("meta_unavailable"),
+            Self::Unconfirmed => reason!("outcome_unknown"),
+            Self::NotTold { revision, .. } => reason!("committed_not_confirmed", revision),
+            Self::Unexpected => reason!("internal"),
+        }
+    }
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 // Requests to the router's public API, each with a deadline.
 
+import { diagnosticOf, explained, is } from './advice.js';
 import { session } from './session.js';
-import { sentence } from './words.js';
 
 /** A request that failed, in words for people. */
 export class Failure extends Error {
@@ -93,7 +93,7 @@ function upload(method, url, headers, body, signal, progress) {
 /** @param {Response} answer */
 async function refusal(answer) {
   const problem = { ...(await answer.json().catch(() => ({}))), status: answer.status };
-  const detail = sentence(problem.detail ?? `the server returned status ${answer.status}`);
-  const isDenied = problem.code === 'not-allowed' && problem.detail.includes('permission');
+  const diagnostic = diagnosticOf(problem);
+  const [detail, isDenied] = [explained(diagnostic), is(diagnostic, 'permission_denied')];
   return new Failure(isDenied ? `Your role does not allow this. Ask your administrator. ${detail}` : detail, problem);
 }

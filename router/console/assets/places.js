@@ -48,5 +48,5 @@ export const TIME_ZONES = [
 ].map((zone) => [zone, US_ZONES[zone] ?? zone.replaceAll('_', ' ')]);
 
 /** The states, as `US-TX`, that a finding says have their own DNC list and no registry. @param {Api.Finding} finding */
-export const statesWithoutList = ({ code, message }) =>
-  code === 'state_list_missing' ? (message.match(/\b[A-Z]{2}\b/g) ?? []).map((it) => `US-${it}`) : [];
+export const statesWithoutList = ({ code, params }) =>
+  code === 'state_list_missing' ? /** @type {string[]} */ (params?.states ?? []).map((it) => `US-${it}`) : [];

@@ -1,10 +1,10 @@
 // Importing a file of opt-outs, exemptions or calls. Only what a preview has shown is imported, with the same settings.
 
+import { explained, is, namesOption, notesOf, rowProblem } from './advice.js';
 import { Failure } from './api.js';
 import { areOthers, dropZone, save } from './files.js';
 import { count, some } from './format.js';
 import { button, form, hint, html, note, outcome, primary, row, table, valuesOf } from './ui.js';
-import { sentence } from './words.js';
 
 /** The options of a request whose body is this file. @param {File} body @param {Query} query @returns {RequestOptions} */
 export const fileRequest = (body, query) => ({
@@ -33,8 +33,7 @@ export function importer(page, { noun, accepts, fields, send, next, isStrict, co
   const preview = page.task(async (signal) => {
     if (files.length !== 1) throw new Failure('Choose one file at a time.');
     return send(files[0], valuesOf(element), { dry_run: true }, signal).catch((/** @type {Failure} */ error) => {
-      // Only the labels of fields are in curly quotes.
-      if (error.message.includes('“')) element.querySelector('details')?.setAttribute('open', '');
+      if (namesOption(error.problem)) element.querySelector('details')?.setAttribute('open', '');
       throw error;
     });
   });
@@ -59,9 +58,12 @@ export function importer(page, { noun, accepts, fields, send, next, isStrict, co
   }
 
   /** @param {Api.UploadResult} it */
-  const remarks = ({ notes, lines, rejects }) => [
-    notes.map((it) => hint(sentence(it))),
-    table('Rows with problems', lines, { Line: (it) => it.line, Problem: (it) => sentence(it.error) }),
+  const remarks = ({ lines, rejects, ...rest }) => [
+    // That note repeats the table.
+    notesOf(rest)
+      .filter((it) => !is(it, 'invalid_exemption_rows'))
+      .map((it) => hint(explained(it))),
+    table('Rows with problems', lines, { Line: (it) => it.line, Problem: rowProblem }),
     rejects ? row(button('Download these rows', () => save(`rejected-${noun}s.csv`, rejects))) : '',
   ];
 
@@ -72,8 +74,7 @@ export function importer(page, { noun, accepts, fields, send, next, isStrict, co
       html`<b>This file cannot be imported: it has ${some(it.rejected, 'invalid row')}.</b>`,
       ' Correct or delete the rows below in your file, then drop it here again.',
     ),
-    // That note repeats the table.
-    remarks({ ...it, notes: it.notes.filter((text) => !text.startsWith('nothing was sent')) }),
+    remarks(it),
   ];
 
   /** @param {Api.UploadResult} it */

@@ -87,66 +87,22 @@ export function listName({ registry = '', type, jurisdiction }) {
   return state && (type ?? 'state') === 'state' ? `${stateName(state)} DNC list` : `${registry} list`;
 }
 
-/** The labels of the fields that the API's messages call by a parameter or a flag. @type {[RegExp, string][]} */
-const LABELS = [
-  [/pass (the parameter |--)column "requested_at=(.*)"/, 'enter $2 in “Request date column” under More options'],
-  [/pass (the parameter |--)column brand=NAME instead/, 'choose “Brand” for it'],
-  [/pass (?:the parameter |--)column (?:"(\w+=.*)"|(\w+=\w+))/, 'enter $1$2 in “Column meanings” under More options'],
-  [/; if the list has shrunk, (?=the download)/, ', so '],
-  [
-    /delete each of these columns or skip it with (the parameter )?[^\s.]+/,
-    'choose the meaning of each column under “More options”, and select Preview',
-  ],
-  [
-    /(the parameter |--)ground or a ground column needs a since column.*/,
-    'the date columns already say what happened. Set “Dates in the file are” to “As the columns say”, and delete any basis column',
-  ],
-  [
-    /specify them \(dnc import --covers\), or .*--everywhere\)/,
-    'enter them in “Area codes covered”, or select “Covers all area codes”',
-  ],
-  [/; to add to a partner, litigation or wireless list instead of replacing it, use dnc import --add/, ''],
-  [/grant this exemption individually with `force` \([^)]*\)/, 'ask the person who runs dnc to force this exemption'],
-  [/pass (--force|force=true) if this is intended/, 'if this is intended, ask the person who runs dnc to force it'],
-  [/[^.;]*send it again with withdrawals_only=true/, ''],
-  [/use replace=true/, 'revoke it under Exemptions'],
-  [/(the parameter |--)column: (?=the file has no column)/, ''],
-  [/(?<=csv_column) \(--csv-column[^)]*\)/, ''],
-  [/the list in registry federal\b/, 'the National DNC list'],
-  [/`?(--)?csv[-_]column`?/g, '“Phone columns”'],
-  [/^phone_number:/, 'Phone number:'],
-  [/list of type (wireless_blocks|ported_to)[\w, ]*/, 'list of line types. You can add them under DNC lists'],
-  [/; run `dnc tenant update \S+ --subscribe.*/, '. To subscribe it, select Lists'],
-  [/^since:/, 'Date:'],
-  [/^requested_at:/, 'Request date:'],
-  [/^added_by:/, 'Your name:'],
-  [/`?(--)?list[-_]date`?/g, '“List date”'],
-  [/`?--covers`?|`covers`/g, '“Area codes covered”'],
-  [/`?--everywhere`?|`everywhere`/g, '“Covers all area codes”'],
-  [/`?(--)?default[-_]country`?/g, '“Default country code”'],
-  [/(the parameter |--)ignore[-_]column|`?\bignore_column\b`?/g, '“Columns to ignore”'],
-  [/(the parameter |--)column\b/g, '“Column meanings”'],
-  [/--(basis|ground)\b/g, '“Dates in the file are”'],
-  [/--time-zone |time_zone=/g, ''],
-  [/(use )?dnc import --add/g, 'select “Add to the current list”'],
-  [/load it with dnc import --force/g, 'activate it under “Versions”'],
-  [/registry federal\b(?! FILE)/g, 'the National DNC list'],
-  [/[:;] (or, [^:;]*: )?dnc [a-z]+ [^;]*/g, ''],
-];
-
 /** The rule that closes the calling hours, with its place by name. @param {string} rule */
 export const ruleText = (rule) => sentence(rule.replace(/^[A-Z]{2}(-[A-Z]{2})?\b/, placeName));
 
-/** A message of the API as a sentence, without flags and shell commands, and with local times. @param {string} message */
+/** A message of the API as a sentence, with local times. @param {string} message */
 export function sentence(message) {
-  const text = LABELS.reduce((text, [pattern, label]) => text.replace(pattern, label), message.trim()).replace(
-    /\d{4}-\d\d-\d\dT\d\d:\d\d:[\d.]+Z/g,
-    timeText,
-  );
+  const text = message.trim().replace(/\d{4}-\d\d-\d\dT\d\d:\d\d:[\d.]+Z/g, timeText);
   // A leading file name keeps its case.
   const capitalized = /^\S*\.\w/.test(text) ? text : text.charAt(0).toUpperCase() + text.slice(1);
   return text && !/[.?!]$/.test(text) ? `${capitalized}.` : capitalized;
 }
 
-/** Whether a problem of the cluster is a restore that waits for its confirmation. @param {string} message */
-export const isUnconfirmedRestore = (message) => message.startsWith('the cluster was restored from backup');
+/** The list of a missing or expired part, and what is wrong with it. @type {Record<string, string>} */
+export const FAULTS = {
+  stale: 'has expired',
+  never_loaded: 'has not been loaded',
+  not_covered: 'has not been loaded for this area code',
+  not_held: 'is not in your subscription for this number',
+  disabled: 'is turned off',
+};

@@ -4,5 +4,6 @@ mod authentication;
 mod client;
 mod isolation;
 mod openapi;
+mod reasons;
 mod rest;
 mod shortcut;

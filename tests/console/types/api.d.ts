@@ -76,12 +76,16 @@ declare namespace Api {
     code: Code;
     detail: string;
     errors?: Array<Fault>;
+    message?: string;
+    params?: Record<string, Param>;
+    reason?: string;
     request_id: string;
     status: number;
     title: string;
     type: string;
   };
   interface RevokedExemptions {
+    diagnostics?: Array<Diagnostic>;
     notes?: Array<string>;
     phone_number: string;
     revoked: number;
@@ -102,6 +106,7 @@ declare namespace Api {
     coverage: Array<CoveredArea>;
     covers_everywhere: boolean;
     created_at?: string | null;
+    diagnostics?: Array<Diagnostic>;
     edition: number;
     has_key: boolean;
     id: number;
@@ -140,6 +145,7 @@ declare namespace Api {
     change_logs?: Array<ChangeLog>;
   }
   interface BackupStatus {
+    diagnostics?: Array<Diagnostic>;
     location: string | null;
     problems: Array<string>;
     recovery_point: string | null;
@@ -181,6 +187,7 @@ declare namespace Api {
   }
   interface NumberEvidence {
     calls: number;
+    diagnostics?: Array<Diagnostic>;
     html: string;
     missing_witnesses: Array<string>;
     omissions: Array<string>;
@@ -192,6 +199,7 @@ declare namespace Api {
   interface AuditRecords {
     behind: boolean;
     cursor: string | null;
+    diagnostics?: Array<Diagnostic>;
     omissions?: Array<string>;
     records: Array<AuditRecord>;
   }
@@ -211,7 +219,9 @@ declare namespace Api {
     mode: string;
     next_allowed: string | null;
     places: Array<string>;
+    reason?: string;
     rule?: string;
+    rule_place?: string;
     time_zones: Array<string>;
     until: string | null;
     version: string;
@@ -226,6 +236,7 @@ declare namespace Api {
     consent: string;
     consent_rules: Array<ConsentRule>;
     defaults: Array<CallDefaults>;
+    diagnostics?: Array<Diagnostic>;
     holidays: Array<Holiday>;
     hours: string;
     hours_rules: Array<HoursRule>;
@@ -267,6 +278,7 @@ declare namespace Api {
   }
   interface CallViolations {
     cursor: string | null;
+    diagnostics?: Array<Diagnostic>;
     omissions: Array<string>;
     violations: Array<Violation>;
   }
@@ -288,6 +300,7 @@ declare namespace Api {
     campaigns: Array<string>;
     company_name?: string;
     declines: Array<string>;
+    diagnostics?: Array<Diagnostic>;
     edition: number;
     exemption_sources: Array<ExemptionSource>;
     holds: Holds;
@@ -331,6 +344,7 @@ declare namespace Api {
   }
   interface Tenant {
     declines?: Array<string>;
+    diagnostics?: Array<Diagnostic>;
     edition: number;
     holds: Holds;
     id: number;
@@ -346,6 +360,7 @@ declare namespace Api {
   interface BackupResult {
     backup: Backup;
     complete_through?: string;
+    diagnostics?: Array<Diagnostic>;
     later_changes_through?: string;
     notes?: Array<string>;
     replayed_changes?: number;
@@ -360,6 +375,7 @@ declare namespace Api {
   interface UploadResult {
     applied: number;
     columns: Array<UploadColumn>;
+    diagnostics?: Array<Diagnostic>;
     lines: Array<UploadLine>;
     notes: Array<string>;
     rejected: number;
@@ -402,6 +418,7 @@ declare namespace Api {
     areas: Array<AreaChange>;
     bad_lines: Array<BadLine>;
     beyond_guard: boolean;
+    diagnostics?: Array<Diagnostic>;
     dropped?: number | null;
     dry_run: boolean;
     duration_ms: number;
@@ -424,12 +441,14 @@ declare namespace Api {
     version?: number | null;
   }
   interface CreatedKey {
+    diagnostics?: Array<Diagnostic>;
     key?: ApiKey | null;
     notes?: Array<string>;
     secret: string;
   }
   interface Activated {
     before: number | null;
+    diagnostics?: Array<Diagnostic>;
     notes?: Array<string>;
     numbers: number;
     registry: string;
@@ -452,6 +471,7 @@ declare namespace Api {
     tables: Array<ScrubTablePreview>;
   }
   interface AddedSuppression {
+    diagnostics?: Array<Diagnostic>;
     exemptions_ended: number;
     notes?: Array<string>;
     phone_number: string;
@@ -485,6 +505,7 @@ declare namespace Api {
     parked?: number;
     path?: string;
     problem?: string;
+    problem_code?: string;
     refusals?: number;
     resyncing?: boolean;
     scope?: string;
@@ -521,6 +542,12 @@ declare namespace Api {
   interface Fault {
     detail: string;
     pointer: string;
+  }
+  type Param = string | number | Array<string>;
+  interface Diagnostic {
+    code: string;
+    message: string;
+    params: Record<string, Param>;
   }
   interface RegistrySettings {
     accessed_by?: string | null;
@@ -611,6 +638,7 @@ declare namespace Api {
     code: string;
     fix: string;
     message: string;
+    params?: Record<string, Param>;
     severity: string;
     subject: string | null;
     tenant: string | null;
@@ -657,6 +685,8 @@ declare namespace Api {
   }
   interface ClusterProblem {
     advice: string;
+    code?: string;
+    params?: Record<string, Param>;
     severity: string;
     what: string;
   }
@@ -771,6 +801,7 @@ declare namespace Api {
     checks: number;
     clear: number;
     complete: boolean;
+    diagnostics?: Array<Diagnostic>;
     erased_checks: number;
     first_violations: Array<Violation>;
     gaps: Array<AuditGap>;
@@ -909,11 +940,13 @@ declare namespace Api {
   interface UploadLine {
     error: string;
     line: number;
+    reason?: string;
   }
   interface Answer {
     call_id?: string | null;
     checked_at?: string | null;
     consent?: ConsentCheck | null;
+    diagnostics?: Array<Diagnostic>;
     error?: string | null;
     evidence: Array<Evidence>;
     exemption?: LiftingExemption | null;
@@ -947,6 +980,7 @@ declare namespace Api {
     error: string;
     file: string;
     line: number;
+    reason?: string;
   }
   interface ImportedFile {
     covers: Array<string>;
@@ -983,6 +1017,7 @@ declare namespace Api {
   interface RefusedLine {
     error: string;
     line: number;
+    reason?: string;
   }
   interface EventFilter {
     event_types?: Array<string>;

@@ -134,6 +134,7 @@ interface ScrubReceipt {
   blocked_by_reason: Record<string, number>;
   numbers_unknown: number;
   unknown_advice: string | null;
+  unknown_cause?: Api.Diagnostic | null;
   numbers_blanked: number;
   formulas_escaped: number;
   notes: string[];
@@ -157,3 +158,6 @@ type IntegrationStatus = { on_rest_port: boolean } & Record<
 
 /** `GET /integrations/test`: the reply that each integration would get. */
 type IntegrationReplies = Record<'verdict' | 'switch' | 'authz' | 'dncscrub' | 'resp' | 'sip', string>;
+
+/** An error, a warning or a note. One from a proxy or an older router has only a message. */
+type Diagnostic = Partial<Api.Diagnostic> & { message: string };

@@ -119,8 +119,8 @@ impl Import {
         }
         let exit_code = ExitCode::from(if fault.is_some() { IN_PART } else { 0 });
         match fault {
-            Some(fault) if self.withdrawals_only => output::warning(fault.trim_start_matches("nothing was sent: ")),
-            Some(fault) => bail!("{fault}{}", left_out.warning()),
+            Some(fault) if self.withdrawals_only => output::warning(fault),
+            Some(fault) => bail!(left_out.rejection(&fault)),
             None => {}
         }
         let rows = if self.withdrawals_only { Vec::new() } else { rows };
@@ -128,7 +128,7 @@ impl Import {
             return self.tell(&rows, &left_out, doubt);
         }
         if let Some(doubt) = doubt {
-            bail!("{doubt}: nothing was changed; pass --force if this is intended{}", left_out.warning());
+            bail!(left_out.rejection(&replace::suspicious(doubt)));
         }
         // First, so that at no time more is exempt than one of the two files says.
         let ended = left_out.end(&store, &self.source, &self.granted_by).await?;
@@ -151,7 +151,7 @@ impl Import {
         let columns: Vec<String> =
             contents.columns.iter().map(|(name, meaning)| format!("{name} = {meaning}")).collect();
         output::note(format_args!("read as: {}", columns.join("; ")));
-        contents.notes.iter().for_each(output::note);
+        contents.notes.iter().map(crate::advice::text).for_each(output::note);
         rejects.finish()?;
         Ok(contents)
     }
@@ -236,7 +236,7 @@ impl Tally {
                 WriteOutcome::NotDone | WriteOutcome::Unknown | WriteOutcome::Unspecified => &mut self.open,
             } += 1;
             if self.shown.len() < SHOWN {
-                self.shown.push((row.line, result.error));
+                self.shown.push((row.line, result.diagnostic.as_ref().map_or(result.error, crate::advice::text)));
             }
         }
         Ok(())

@@ -228,7 +228,7 @@ async fn revoke(asked: Revoke) -> Result<()> {
     };
     let answer = client(&asked.caller)?.revoke_exemption(request).await;
     let answer = answer.map_err(explain).context("failed to revoke the exemption")?;
-    answer.notes.iter().for_each(output::warning);
+    crate::advice::notes(&answer.diagnostics, &answer.notes).iter().for_each(output::warning);
     let (revoked, number) = (answer.revoked, answer.phone_number);
     match asked.caller.output {
         Output::Json | Output::Jsonl => output::json(&json!({ "revoked": revoked, "phone_number": number })),

@@ -18,7 +18,9 @@ pub fn settings(policies: &Policies) -> Result<()> {
     };
     section(&["DEFAULTS FOR", "CHANNEL", "PURPOSE", "TECHNOLOGY"], policies.defaults.iter().map(defaults))?;
     rule_tables(policies, false)?;
-    policies.notes.iter().for_each(|note| output::note(format_args!("note: {note}")));
+    crate::advice::notes(&policies.diagnostics, &policies.notes)
+        .iter()
+        .for_each(|note| output::note(format_args!("note: {note}")));
     Ok(())
 }
 

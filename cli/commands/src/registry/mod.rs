@@ -178,7 +178,7 @@ fn tell(registry: &Registry, how: Output) -> Result<()> {
         Output::Json | Output::Jsonl => output::json(registry),
         Output::Text => {
             table::all(std::slice::from_ref(registry))?;
-            registry.notes.iter().for_each(output::note);
+            crate::advice::notes(&registry.diagnostics, &registry.notes).iter().for_each(output::note);
             Ok(())
         }
     }

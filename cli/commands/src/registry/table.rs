@@ -78,7 +78,7 @@ pub fn whole(registry: &Registry) -> Result<()> {
     ];
     let rows: Vec<Vec<String>> = rows.into_iter().map(|(name, value)| vec![name.into(), value]).collect();
     output::table(&["SETTING", "VALUE"], &rows)?;
-    registry.notes.iter().for_each(output::note);
+    crate::advice::notes(&registry.diagnostics, &registry.notes).iter().for_each(output::note);
     if registry.versions.is_empty() {
         return Ok(());
     }

@@ -68,7 +68,10 @@ impl BulkAdd {
             let request = BulkAddSuppressionsRequest { items, partial, request_id };
             let answer = client.bulk_add_suppressions(request).await?;
             let mut warned = warned.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-            answer.notes.iter().filter(|note| warned.insert((*note).clone())).for_each(crate::output::warning);
+            crate::advice::notes(&answer.diagnostics, &answer.notes)
+                .iter()
+                .filter(|note| warned.insert((*note).clone()))
+                .for_each(crate::output::warning);
             Ok(answer.results)
         };
         let options = self.bulk.options(Purpose::List);

@@ -155,7 +155,7 @@ impl Add {
         };
         let answer = client(&self.caller)?.add_suppression(request).await;
         let answer = answer.map_err(explain).context("failed to add the opt-out")?;
-        answer.notes.iter().for_each(output::warning);
+        crate::advice::notes(&answer.diagnostics, &answer.notes).iter().for_each(output::warning);
         let (id, number, registry) = (answer.suppression_id, answer.phone_number, answer.registry);
         let ended = answer.exemptions_ended;
         match self.caller.output {

@@ -76,7 +76,7 @@ pub fn check(
     rejects.finish()?;
     let survey = survey?;
     survey.read_as.iter().for_each(|read_as| output::note(format_args!("read as: {read_as}")));
-    survey.warnings.iter().for_each(output::warning);
+    survey.warnings.iter().map(crate::advice::text).for_each(output::warning);
     match survey.fault() {
         Some(fault) if !partial => bail!(fault),
         _ => Ok(survey),

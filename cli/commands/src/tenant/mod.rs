@@ -194,14 +194,14 @@ fn table(tenants: &[Tenant]) -> Result<()> {
     };
     let rows: Vec<_> = tenants.iter().map(row).collect();
     output::table(&["NAME", "VERSION", "SUBSCRIPTIONS", "REQUIRES"], &rows)?;
-    for Tenant { name, declines, suspended, notes, .. } in tenants {
+    for Tenant { name, declines, suspended, notes, diagnostics, .. } in tenants {
         if !declines.is_empty() {
             output::line(format_args!("{name} declines {}", declines.join(", ")))?;
         }
         if !suspended.is_empty() {
             output::line(format_args!("{name} is suspended: {}", super::plain(suspended)))?;
         }
-        notes.iter().for_each(output::warning);
+        crate::advice::notes(diagnostics, notes).iter().for_each(output::warning);
     }
     Ok(())
 }

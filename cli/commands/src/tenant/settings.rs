@@ -99,6 +99,6 @@ pub fn show(settings: &TenantSettings, how: Output) -> Result<()> {
     rows.extend(settings.require_tenant.then(|| ("require tenant", "true".to_owned())));
     let rows: Vec<_> = rows.into_iter().map(|(name, value)| vec![name.to_owned(), plain(&value)]).collect();
     output::table(&["SETTING", "VALUE"], &rows)?;
-    settings.notes.iter().for_each(output::warning);
+    crate::advice::notes(&settings.diagnostics, &settings.notes).iter().for_each(output::warning);
     Ok(())
 }

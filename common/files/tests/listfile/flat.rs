@@ -150,7 +150,7 @@ fn no_error_repeats_the_content() {
     assert_eq!(
         error.to_string(),
         "too many invalid lines (at least 1, limit 0): list.txt line 2: too many digits; fix the file or raise the \
-         limit (dnc import --max-bad-lines)"
+         limit"
     );
     assert!(!format!("{error:?}").contains("5559"));
 }

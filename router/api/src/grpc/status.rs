@@ -1,7 +1,9 @@
 //! Errors as gRPC statuses.
 
+use std::collections::HashMap;
+
 use dnc_core::failure::{Failure, Kind, millis};
-use dnc_proto::status::with_failure;
+use dnc_proto::status::{with_failure, with_reason};
 use dnc_proto::{PUSHBACK_KEY, REQUEST_ID_KEY};
 use tonic::metadata::{Ascii, AsciiMetadataValue, MetadataValue};
 use tonic::{Code, Status};
@@ -10,8 +12,10 @@ use tonic_types::{ErrorDetails, StatusExt};
 use crate::Error;
 use crate::telemetry::{self, Api};
 
-/// Longest message of a status: it travels in a header, whose size callers limit.
-const MAX_STATUS_CHARS: usize = 4_000;
+/// Clients limit trailers to about 8 KiB, and a status has its message twice: once in the details.
+const MAX_MESSAGE_BYTES: usize = 2_000;
+/// A longer parameter is left out, for the same reason.
+const MAX_PARAM_BYTES: usize = 300;
 
 /// A failure as a status, counted.
 pub fn status(failure: &dyn Failure) -> Status {
@@ -28,14 +32,17 @@ pub fn status(failure: &dyn Failure) -> Status {
         Kind::Internal => Code::Internal,
     };
     telemetry::error(Api::Grpc, code_name(code));
-    let message: String = failure.to_string().chars().take(MAX_STATUS_CHARS).collect();
-    let Some(wait) = failure.retry_after() else {
-        return Status::new(code, message);
-    };
-    // For clients that try again by themselves, and for programs that read what came with an error.
-    let mut status = Status::with_error_details(code, message, ErrorDetails::with_retry_info(Some(wait)));
-    status.metadata_mut().insert(PUSHBACK_KEY, AsciiMetadataValue::from(millis(wait)));
-    status
+    let (mut message, mut reason) = (failure.to_string(), failure.reason());
+    message.truncate(message.floor_char_boundary(MAX_MESSAGE_BYTES));
+    reason.params.retain(|_, value| prost::Message::encoded_len(value) <= MAX_PARAM_BYTES);
+    let mut details = ErrorDetails::with_error_info(&reason.code, "dnc", HashMap::new());
+    let mut metadata = tonic::metadata::MetadataMap::new();
+    if let Some(wait) = failure.retry_after() {
+        details.set_retry_info(Some(wait));
+        // gRPC's built-in retries read only this.
+        metadata.insert(PUSHBACK_KEY, AsciiMetadataValue::from(millis(wait)));
+    }
+    with_reason(&Status::with_error_details_and_metadata(code, message, details, metadata), reason)
 }
 
 fn code_name(code: Code) -> &'static str {

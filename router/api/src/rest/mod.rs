@@ -7,6 +7,7 @@ mod write_id;
 
 use axum::extract::Request;
 use axum::response::Response;
+use dnc_diagnostic::AdviceTable;
 pub use dnc_proto::json::{AreaText, IdText, NameText, PhoneText};
 use utoipa_axum::router::OpenApiRouter;
 
@@ -14,6 +15,9 @@ pub use self::problem::{Problem, body_problem, parameter_problem};
 pub use self::read::{Body, NamePath, OptionalBody, Params, PhonePath, Tenant, essence};
 pub use self::schemas::{Binary, KeyHeader, RegistryPath, TenantHeader};
 pub use self::write_id::{IDEMPOTENCY_KEY, WriteId};
+
+/// Names the REST parameter that resolves an error.
+pub(crate) const ADVICE: AdviceTable = AdviceTable(include_str!("advice.tsv"));
 
 /// The path of the WebSocket. The server needs it, because browsers do not apply the same-origin policy there.
 pub const SOCKET_PATH: &str = "/ws/dnc";

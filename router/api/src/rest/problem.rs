@@ -7,6 +7,7 @@ mod code;
 #[cfg(test)]
 mod reference;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use axum::body::Body;
@@ -14,11 +15,13 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use dnc_core::failure::{Failure, Invalid, Kind, millis};
 use dnc_core::release::TooOld;
+use dnc_diagnostic::{Param, Reason, reason};
 use dnc_proto::{RETRY_AFTER_MS, v1};
 use serde::Serialize;
 use utoipa::ToSchema;
 
 use self::code::Code;
+use super::ADVICE;
 use crate::Error;
 
 /// The media type of every error.
@@ -44,6 +47,15 @@ pub struct Problem {
     /// What is wrong with this request. Never contains a phone number.
     detail: String,
     code: Code,
+    /// A stable name for the cause, such as `file_truncated`. It is more specific than `code`. Later releases may add reasons.
+    #[schema(required = false)]
+    reason: String,
+    /// The values that belong to `reason`, by name.
+    #[schema(required = false)]
+    params: BTreeMap<String, Param>,
+    /// `detail` without the advice that names REST parameters, for a user interface that has its own.
+    #[schema(required = false)]
+    message: String,
     /// The request ID, also returned in the `x-request-id` header.
     request_id: String,
     /// Errors in individual fields, parameters or headers.
@@ -71,13 +83,17 @@ struct Fault {
 // === impl Problem ===
 
 impl Problem {
-    fn new(code: Code, detail: impl Into<String>) -> Self {
+    fn new(code: Code, reason: Reason, message: impl Into<String>) -> Self {
+        let diagnostic = reason.message(message);
         let later = matches!(code, Code::TooMuch | Code::Unavailable | Code::NotReady);
         Self {
             r#type: format!("urn:dnc:problem:{}", code.as_str()),
             title: code.title(),
             status: code.status(),
-            detail: detail.into(),
+            detail: ADVICE.render(&diagnostic),
+            reason: diagnostic.code,
+            params: diagnostic.params,
+            message: diagnostic.message,
             code,
             request_id: String::new(),
             errors: Vec::new(),
@@ -100,7 +116,7 @@ impl Problem {
             Kind::Unavailable => Code::Unavailable,
             Kind::Internal => Code::Fault,
         };
-        let mut problem = Self::new(code, failure.to_string());
+        let mut problem = Self::new(code, failure.reason(), failure.to_string());
         problem.retry_after = failure.retry_after().or(problem.retry_after);
         problem
     }
@@ -139,46 +155,50 @@ impl Problem {
 
     /// A text that should have been a number.
     pub fn not_a_number(pointer: &str, message: &str) -> Self {
-        let mut problem = Self::new(Code::InvalidNumber, message);
+        let mut problem = Self::new(Code::InvalidNumber, reason!("invalid_number"), message);
         problem.errors.push(Fault { pointer: pointer.into(), detail: message.into() });
         problem
     }
 
     /// The request cannot be read.
     pub fn malformed(detail: impl Into<String>) -> Self {
-        Self::new(Code::MalformedRequest, detail)
+        Self::new(Code::MalformedRequest, reason!("malformed_request"), detail)
     }
 
     /// The body is not of the media type that is wanted.
     pub fn wrong_media_type(wanted: &str) -> Self {
-        Self::new(Code::WrongMediaType, format!("the body must be {wanted}"))
+        Self::new(Code::WrongMediaType, reason!("unsupported_media_type"), format!("the body must be {wanted}"))
     }
 
     /// The body is larger than allowed.
     pub fn too_large(max: usize) -> Self {
-        Self::new(Code::BodyTooLarge, format!("the body must not be larger than {max} bytes"))
+        Self::new(
+            Code::BodyTooLarge,
+            reason!("body_too_large", limit = max),
+            format!("the body must not be larger than {max} bytes"),
+        )
     }
 
     /// The body would need too much memory when parsed.
     pub fn too_many_items(why: dnc_pipeline::TooLarge) -> Self {
-        Self::new(Code::BodyTooLarge, why.to_string())
+        Self::new(Code::BodyTooLarge, reason!("too_many_items"), why.to_string())
     }
 
     /// Nothing of this name.
     pub fn not_found(detail: impl Into<String>) -> Self {
-        Self::new(Code::NotFound, detail)
+        Self::new(Code::NotFound, reason!("not_found"), detail)
     }
 
     /// A page of a site that nobody named wants to change something.
     pub fn foreign_page() -> Self {
         let why = "cross-origin writes and event subscriptions are not allowed unless the origin is listed in the \
             router setting `allowed_origins`";
-        Self::new(Code::ForeignPage, why)
+        Self::new(Code::ForeignPage, reason!("origin_not_allowed"), why)
     }
 
     /// The gate says no.
     pub fn call_stopped(why: String) -> Self {
-        Self::new(Code::CallStopped, why)
+        Self::new(Code::CallStopped, reason!("call_blocked"), why)
     }
 
     /// Its word for programs.
@@ -188,42 +208,55 @@ impl Problem {
 
     /// The body is packed.
     pub fn packed_body() -> Self {
-        Self::new(Code::WrongMediaType, "the body must be sent uncompressed, without a Content-Encoding")
+        Self::new(
+            Code::WrongMediaType,
+            reason!("unsupported_encoding"),
+            "the body must be sent uncompressed, without a Content-Encoding",
+        )
     }
 
     /// The path exists, but not for this method.
     pub fn method_not_allowed() -> Self {
-        Self::new(Code::WrongMethod, "this path does not support the method; see the Allow header")
+        Self::new(
+            Code::WrongMethod,
+            reason!("method_not_allowed"),
+            "this path does not support the method; see the Allow header",
+        )
     }
 
     /// The key stands for another request.
     pub fn key_taken() -> Self {
         let why = "this Idempotency-Key was already used with a different body or parameters; use a new key for a new \
             request";
-        Self::new(Code::KeyTaken, why)
+        Self::new(Code::KeyTaken, reason!("request_id_reused"), why)
     }
 
     /// It is not known what the key stands for.
     pub fn no_claim() -> Self {
         Self::new(
             Code::Unavailable,
+            reason!("write_not_applied"),
             "the Idempotency-Key could not be reserved in time; nothing was changed, so it is safe to retry",
         )
     }
 
     /// The request was not complete in time, or not answered.
     pub fn too_slow() -> Self {
-        Self::new(Code::TooSlow, "the request timed out")
+        Self::new(Code::TooSlow, reason!("timed_out"), "the request timed out")
     }
 
     /// This router cannot answer yet.
     pub fn not_ready() -> Self {
-        Self::new(Code::NotReady, "this router has not loaded the catalog yet, or the shards are not placed yet")
+        Self::new(
+            Code::NotReady,
+            reason!("not_ready"),
+            "this router has not loaded the catalog yet, or the shards are not placed yet",
+        )
     }
 
     /// This router does not answer any more: the cluster has gone on without its release.
     pub fn too_old(why: TooOld) -> Self {
-        Self::new(Code::NotReady, why.to_string())
+        Self::new(Code::NotReady, reason!("release_too_old"), why.to_string())
     }
 
     /// An answer that somebody below gave without a word, by its status.
@@ -239,7 +272,7 @@ impl Problem {
             StatusCode::SERVICE_UNAVAILABLE => Code::Unavailable,
             _ => Code::Fault,
         };
-        Self::new(code, "the request could not be processed")
+        Self::new(code, reason!("unspecified"), "the request could not be processed")
     }
 
     fn write(mut self, request_id: &str, headers: &mut HeaderMap) -> Body {
@@ -317,6 +350,12 @@ mod tests {
     #[derive(Debug, thiserror::Error)]
     #[error("busy")]
     struct Busy(Option<Duration>);
+
+    impl dnc_diagnostic::Diagnose for Busy {
+        fn reason(&self) -> Reason {
+            reason!("busy")
+        }
+    }
 
     impl Failure for Busy {
         fn kind(&self) -> Kind {

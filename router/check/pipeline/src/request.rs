@@ -5,6 +5,7 @@ use std::time::Duration;
 use dnc_core::failure::{Failure, Invalid, Kind, MAX_ID_BYTES};
 use dnc_core::ids::TenantId;
 use dnc_core::tenant::{DEFAULT_TENANT, DEFAULT_TENANT_ID};
+use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_meta_client::CatalogSnapshot;
 use dnc_proto::endpoint::Endpoint;
 use uuid::Uuid;
@@ -96,7 +97,8 @@ pub enum TenantError {
     NotYet,
     /// The cluster has no default.
     #[error(
-        "this cluster requires every request to name its tenant; send the header x-dnc-tenant (--tenant), or use a tenant's API key"
+        "this cluster requires every request to name its tenant; send the header x-dnc-tenant, or use a tenant's \
+         API key"
     )]
     NotNamed,
     /// The tenant is suspended.
@@ -187,6 +189,35 @@ pub fn request_id(given: Option<&[u8]>) -> String {
         .filter(|id| id.iter().all(u8::is_ascii_graphic))
         .and_then(|id| std::str::from_utf8(id).ok())
         .map_or_else(|| Uuid::now_v7().to_string(), str::to_owned)
+}
+
+impl Diagnose for TooLarge {
+    fn reason(&self) -> Reason {
+        reason!("too_many_items")
+    }
+}
+
+impl Diagnose for TenantError {
+    fn reason(&self) -> Reason {
+        match self {
+            Self::Nobody => reason!("tenant_not_found"),
+            Self::NotYet => reason!("not_ready"),
+            Self::NotNamed => reason!("tenant_required"),
+            Self::Suspended => reason!("tenant_suspended"),
+        }
+    }
+}
+
+impl Diagnose for Rejection {
+    fn reason(&self) -> Reason {
+        match self {
+            Self::Auth(why) => why.reason(),
+            Self::Overloaded(why) => why.reason(),
+            Self::Tenant(why) => why.reason(),
+            Self::TooLarge(why) => why.reason(),
+            Self::Invalid(why) => why.reason(),
+        }
+    }
 }
 
 #[cfg(test)]

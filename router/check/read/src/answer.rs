@@ -141,6 +141,7 @@ pub fn shared(judged: &SharedJudgement) -> v1::CheckResponse {
         exemption: told.exemption.clone(),
         missing: told.missing.clone(),
         notes: told.notes.clone(),
+        diagnostics: told.diagnostics.clone(),
         ..v1::CheckResponse::default()
     }
 }
@@ -153,7 +154,8 @@ pub fn packed(judgement: &Judgement) -> v1::PackedAnswer {
         evidence: judgement.evidence.iter().cloned().map(evidence).collect(),
         exemption: judgement.exemption.map(lifting),
         missing: judgement.missing.iter().map(missing).collect(),
-        notes: judgement.notes.clone(),
+        notes: dnc_diagnostic::messages(&judgement.notes),
+        diagnostics: judgement.notes.clone(),
         valid_until: judgement.valid_until_ms.and_then(at),
     }
 }

@@ -92,6 +92,8 @@ pub fn hours(
         Hours::Closed { next, restriction } => v1::CallingHours {
             next_allowed: next.map(|next| next.to_string()).unwrap_or_default(),
             rule: restriction.to_string(),
+            reason: restriction.code().into(),
+            rule_place: restriction.place().unwrap_or_default(),
             ..message
         },
     }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use dnc_core::failure::{Failure, Kind};
+use dnc_diagnostic::{Diagnose, Reason, reason};
 
 /// What comes before a message, in bytes: whether it is compressed, and its length.
 pub const PREFIX: usize = 5;
@@ -76,6 +77,15 @@ pub fn parse_timeout(text: &str) -> Option<Duration> {
         'n' => Duration::from_nanos(value),
         _ => return None,
     })
+}
+
+impl Diagnose for BadMessage {
+    fn reason(&self) -> Reason {
+        match self {
+            Self::Missing | Self::Compressed | Self::Malformed => reason!("malformed_request"),
+            Self::TooLong(limit) => reason!("body_too_large", limit),
+        }
+    }
 }
 
 #[cfg(test)]

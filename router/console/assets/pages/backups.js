@@ -1,5 +1,6 @@
 // Backups: the recovery point, making and verifying backups, and confirming a restore. The restore itself needs a new cluster.
 
+import { is } from '../advice.js';
 import { call } from '../api.js';
 import { changes } from '../changes.js';
 import { bytes, time } from '../format.js';
@@ -20,7 +21,7 @@ import {
   status,
   table,
 } from '../ui.js';
-import { isUnconfirmedRestore, sentence } from '../words.js';
+import { sentence } from '../words.js';
 
 /** @type {Record<string, [Tone, string]>} */
 const STATES = { complete: ['good', 'Complete'], incomplete: ['warn', 'Incomplete'], damaged: ['bad', 'Damaged'] };
@@ -77,14 +78,16 @@ function restored(page) {
       call('POST /api/v1/cluster/backups/confirm', { seconds: 60 }).then(() => 'The restore is confirmed.'),
     );
   /** @param {Api.ClusterProblem} it */
-  const waiting = ({ advice }) =>
+  const waiting = ({ params }) =>
     note(
       'bad',
       html`<b>This system was restored from a backup, and numbers are blocked until you confirm it.</b> `,
-      sentence(advice.split(' (see ')[0]),
+      sentence(
+        `re-enter the opt-outs, revocations, list changes, rules, settings and legal holds since ${params?.since || 'the backup'}`,
+      ),
       row(button('Confirm the restore', confirm)),
     );
-  return () => [change.view(), state.value?.problems.filter((it) => isUnconfirmedRestore(it.what)).map(waiting)];
+  return () => [change.view(), state.value?.problems.filter((it) => is(it, 'restore_unconfirmed')).map(waiting)];
 }
 
 /** @param {Page} page */

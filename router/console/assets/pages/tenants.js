@@ -1,10 +1,11 @@
 // Tenants: create, subscribe to lists, suspend and resume.
 
+import { explained, notesOf } from '../advice.js';
 import { call } from '../api.js';
 import { changes } from '../changes.js';
 import { listed, split } from '../format.js';
 import { badge, button, cardWith, field, hint, html, note, primary, row, shown, table } from '../ui.js';
-import { listName, sentence } from '../words.js';
+import { listName } from '../words.js';
 
 /** @param {Api.Areas | undefined} areas */
 const areasText = (areas) => (Array.isArray(areas) ? areas.join(', ') : (areas ?? ''));
@@ -125,7 +126,7 @@ export default function tenants(page) {
             : button('Suspend', () => suspend(it.name), it.name),
         ),
     }),
-    tenants.flatMap((it) => it.notes ?? []).map((text) => note('warn', sentence(text))),
+    tenants.flatMap(notesOf).map((it) => note('warn', explained(it))),
   ];
   return () => cardWith('Tenants', all.value && primary('Create a tenant', create), change.view(), shown(all, list));
 }

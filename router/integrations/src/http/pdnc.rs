@@ -76,7 +76,7 @@ async fn remove(exchange: &mut Exchange<'_>, list: &str) -> Result<(), Refusal> 
     let answer = ticket.run(exchange.integrations.services().suppressions.remove_bulk(tenant, removal)).await??;
     match answer.items.into_iter().map(|item| item.outcome).find(|outcome| *outcome != Outcome::Acknowledged) {
         None => Ok(()),
-        Some(Outcome::Refused(why)) => Err(Refusal::new(Kind::Precondition, why)),
+        Some(Outcome::Refused(why)) => Err(Refusal::new(Kind::Precondition, why.message)),
         Some(_) => Err(Refusal::new(Kind::Unavailable, "not all removals were confirmed; retry")),
     }
 }

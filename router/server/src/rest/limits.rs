@@ -9,6 +9,7 @@ use axum::response::{IntoResponse, Response};
 use dnc_api::Settings;
 use dnc_api::rest::Problem;
 use dnc_core::failure::{Failure, Kind};
+use dnc_diagnostic::{Diagnose, Reason, reason};
 
 use crate::State;
 
@@ -48,6 +49,12 @@ fn time_limit(settings: &Settings) -> Duration {
 /// Whether the request may leave something changed.
 fn changes(method: &Method, path: &str) -> bool {
     !method.is_safe() && !path.starts_with(CHECKS)
+}
+
+impl Diagnose for MaybeDone {
+    fn reason(&self) -> Reason {
+        reason!("outcome_unknown")
+    }
 }
 
 #[cfg(test)]

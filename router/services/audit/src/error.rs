@@ -5,6 +5,7 @@ use std::time::Duration;
 use dnc_cluster::decide::ChangeError;
 use dnc_cluster::{QueryError, WriteError};
 use dnc_core::failure::{Failure, Invalid, Kind};
+use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_keyring::BadKeyFile;
 
 /// Why the audit log does not do what it is asked.
@@ -32,7 +33,7 @@ pub enum Error {
     #[error("record not found; it may have been erased or have expired")]
     NoRecord,
     /// Nobody is erased.
-    #[error("the tenant is under a legal hold; records cannot be erased before `dnc audit policy --lift-hold`")]
+    #[error("the tenant is under a legal hold; records cannot be erased until it is lifted")]
     Held,
     /// The folder or the bucket fails.
     #[error("failed to {doing} {file} in the archive: {why}")]
@@ -156,5 +157,35 @@ impl Failure for Error {
 
     fn invalid(&self) -> Option<&Invalid> {
         if let Error::Invalid(why) = self { Some(why) } else { None }
+    }
+}
+
+impl Diagnose for Error {
+    fn reason(&self) -> Reason {
+        match self {
+            Self::Invalid(why) => why.reason(),
+            Self::KeyFile(..) => reason!("invalid_key_file"),
+            Self::NoArchive => reason!("no_archive"),
+            Self::Closed => reason!("audit_off"),
+            Self::NotReady => reason!("not_ready"),
+            Self::NotTheirs => reason!("cluster_key_required"),
+            Self::NoRecord => reason!("record_not_found"),
+            Self::Held => reason!("legal_hold"),
+            Self::Place { file, .. } => reason!("archive_unreachable", file),
+            Self::Damaged { file, .. } => reason!("archive_corrupt", file),
+            Self::OtherArchive => reason!("wrong_archive"),
+            Self::OtherCluster(cluster_id) => reason!("archive_of_other_cluster", cluster_id),
+            Self::Overtaken => reason!("concurrent_change"),
+            Self::Behind => reason!("archive_behind"),
+            Self::NotReplicated => reason!("outcome_unknown"),
+            Self::Versioned => reason!("versioned_key_bucket"),
+            Self::Spool(..) => reason!("spool_failed"),
+            Self::Export(..) | Self::Unreadable(..) => reason!("internal"),
+            Self::Busy => reason!("too_many_jobs"),
+            Self::TooSlow(..) => reason!("timed_out"),
+            Self::Stopping => reason!("shutting_down"),
+            Self::Change(why) => why.reason(),
+            Self::Write(..) | Self::Query(..) => reason!("shard_unavailable"),
+        }
     }
 }

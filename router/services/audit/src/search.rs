@@ -143,7 +143,8 @@ impl Audit {
         while let Some((name, block)) = walk.next().await? {
             let ends = |page, next: RecordId| v1::SearchAuditResponse {
                 cursor: format!("{}_{next}", name.shelf.day),
-                omissions: walk.omissions().notes(),
+                omissions: dnc_diagnostic::messages(&walk.omissions().notes()),
+                diagnostics: walk.omissions().notes(),
                 ..page
             };
             let first = if name.index == from.0 { from.1 } else { 0 };
@@ -157,7 +158,11 @@ impl Audit {
                 return Ok(ends(page, RecordId(name.index + 1, 0)));
             }
         }
-        Ok(v1::SearchAuditResponse { omissions: walk.omissions().notes(), ..page })
+        Ok(v1::SearchAuditResponse {
+            omissions: dnc_diagnostic::messages(&walk.omissions().notes()),
+            diagnostics: walk.omissions().notes(),
+            ..page
+        })
     }
 
     /// The log for somebody who reads a folder of it, with all that this router has recorded by now; and whether it lacks something.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use dnc_core::catalog::Catalog;
+use dnc_diagnostic::reason;
 
 use super::change_log::Target;
 use super::{Error, Manifest};
@@ -50,9 +51,12 @@ fn cluster(backups: &[Manifest], catalog: &Catalog) -> Result<String, Error> {
         let later = successor(backups, id).map(|later| format!("; replaced by {later}, which has later changes"));
         format!("{id} (newest backup: {newest}{})", later.unwrap_or_default())
     };
-    Err(no_choice(match found.iter().map(describe).collect::<Vec<_>>().join(", ") {
-        none if none.is_empty() => "this location has no complete backup of another cluster".into(),
-        all => format!("choose the cluster to restore with --cluster (cluster_id); this location has backups of {all}"),
+    Err(Error::NoChoice(match found.iter().map(describe).collect::<Vec<_>>().join(", ") {
+        none if none.is_empty() => {
+            reason!("no_suitable_backup").message("this location has no complete backup of another cluster")
+        }
+        all => reason!("backup_cluster_ambiguous", cluster_ids = Vec::from_iter(&found))
+            .message(format!("choose the cluster to restore; this location has backups of {all}")),
     }))
 }
 
@@ -69,7 +73,7 @@ fn too_early(backup: &Manifest) -> Error {
 }
 
 fn no_choice(why: String) -> Error {
-    Error::NoChoice(why)
+    Error::NoChoice(reason!("no_suitable_backup").message(why))
 }
 
 #[cfg(test)]
@@ -108,7 +112,7 @@ mod tests {
     fn among_several_clusters_only_the_awaited_one_is_chosen_and_never_one_that_was_replaced() {
         let shared = [of(2, 3, &[]), of(1, 2, &[])];
         assert_eq!(chosen(&shared, &[1], Target::Latest), Ok("1-2".into()));
-        assert!(chosen(&shared, &[], Target::Latest).is_err_and(|why| why.contains("--cluster")));
+        assert!(chosen(&shared, &[], Target::Latest).is_err_and(|why| why.contains("choose the cluster")));
         assert!(chosen(&shared[..1], &[1], Target::Latest).is_err());
         let replaced = [of(2, 3, &[1]), of(1, 2, &[])];
         assert!(chosen(&replaced, &[1], Target::Latest).is_err_and(|why| why.contains("02, which has later changes")));

@@ -1,12 +1,12 @@
 //! Why a backup was not made, or not restored.
 
-use dnc_core::command::ShardRefusal;
-use dnc_core::ids::ShardId;
-use dnc_core::release::{LEVEL, VERSION};
-
 use dnc_cluster::decide::ChangeError;
 use dnc_cluster::{QueryError, WriteError};
+use dnc_core::command::ShardRefusal;
 use dnc_core::failure::{Failure, Invalid, Kind};
+use dnc_core::ids::ShardId;
+use dnc_core::release::{LEVEL, VERSION};
+use dnc_diagnostic::{Diagnose, Diagnostic, Reason, reason};
 use dnc_keyring::BadKeyFile;
 use dnc_lists::import;
 use dnc_remote::SourceError;
@@ -59,7 +59,7 @@ pub enum Error {
     /// It is encrypted with a key that is not here.
     #[error(
         "the backup is encrypted with key {0}, which this router does not have: add it to the file set in \
-         backup.key_file (for a drill: --backup-key-file)"
+         backup.key_file"
     )]
     NoKey(String),
     /// The router's own keys cannot be read.
@@ -94,13 +94,11 @@ pub enum Error {
     #[error("the cluster is being restored from a backup, and its data is incomplete until the restore finishes")]
     Restoring,
     /// Its backup would hide the predecessor's, and there is nothing to confirm.
-    #[error(
-        "this cluster replaces another one and is not restored yet: run `dnc backup restore LOCATION --latest --with-keys`, or `dnc backup start-fresh`"
-    )]
+    #[error("this cluster replaces another one and is not restored yet: restore it, or start fresh")]
     AwaitingRestore,
     /// No single backup fits the request.
     #[error("{0}")]
-    NoChoice(String),
+    NoChoice(Diagnostic),
     /// Otherwise, write access to a backup would grant admin access.
     #[error("only an admin key may restore API keys")]
     KeysNeedAdmin,
@@ -192,5 +190,40 @@ impl Failure for Error {
 
     fn invalid(&self) -> Option<&Invalid> {
         if let Error::Invalid(why) = self { Some(why) } else { None }
+    }
+}
+
+impl Diagnose for Error {
+    fn reason(&self) -> Reason {
+        match self {
+            Self::UnconfiguredLocation | Self::KeysNeedAdmin => reason!("admin_key_required"),
+            Self::NeedsLevel(level) => reason!("upgrade_required", level),
+            Self::Invalid(why) => why.reason(),
+            Self::Place(..) => reason!("backup_location_unreachable"),
+            Self::Store { file, .. } => reason!("backup_location_unreachable", file),
+            Self::Unknown(backup) => reason!("backup_not_found", backup),
+            Self::Incomplete(backup) => reason!("backup_incomplete", backup),
+            Self::Format(..) | Self::Newer { .. } => reason!("backup_too_new"),
+            Self::NoKey(key) => reason!("backup_key_missing", key),
+            Self::Keys(..) => reason!("invalid_key_file"),
+            Self::Damaged { file, .. } => reason!("backup_corrupt", file),
+            Self::ChangeLogDamaged { file, complete_through } => reason!("change_log_corrupt", file, complete_through),
+            Self::Busy => reason!("too_many_jobs"),
+            Self::NotReady => reason!("not_ready"),
+            Self::Restoring => reason!("restore_in_progress"),
+            Self::AwaitingRestore => reason!("awaiting_restore"),
+            Self::NoChoice(why) => why.reason(),
+            Self::NotEmpty(..) => reason!("cluster_not_empty"),
+            Self::Unanswered(..) | Self::NotWritten(..) => reason!("shard_unavailable"),
+            Self::Refused { why, .. } => why.reason(),
+            Self::Change(why) => why.reason(),
+            Self::NotReadyYet(why) => why.reason(),
+            Self::VersionGone(registry) => reason!("version_discarded", registry),
+            Self::OtherVersion(registry) => reason!("version_not_verified", registry),
+            Self::CallerLeft => reason!("canceled"),
+            Self::Stopping => reason!("shutting_down"),
+            Self::TooSlow => reason!("timed_out"),
+            Self::Unexpected => reason!("internal"),
+        }
     }
 }

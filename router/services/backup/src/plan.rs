@@ -7,6 +7,7 @@ use dnc_core::ids::{RegistryId, RequestId, VersionId};
 use dnc_core::registry::{Content, Registry};
 use dnc_core::release::LEVEL;
 use dnc_core::webhook::Direction;
+use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proto::v1;
 
 use super::blocks::Blocks;
@@ -33,7 +34,7 @@ pub struct Plan {
     /// Changes after this time may be missing.
     pub complete_through_ms: u64,
     /// What needs attention afterwards.
-    pub notes: Vec<String>,
+    pub notes: Vec<Diagnostic>,
     store: Store,
     log: ChangeLog,
     /// The cluster's complete backups, starting with `manifest`.
@@ -43,11 +44,13 @@ pub struct Plan {
 fn target(request: &v1::RestoreBackupRequest) -> Result<Target, Invalid> {
     let not_a_time = || Invalid::new("until", "must be a time with its offset, such as 2026-12-20T14:30:00-05:00");
     match (request.latest, request.until.as_str()) {
-        (false, "") if request.name.is_empty() => Err(Invalid::new("name", "is required without latest or until")),
+        (false, "") if request.name.is_empty() => {
+            Err(Invalid::new("name", "is required without latest or until").with_code("missing_alternative"))
+        }
         (false, "") => Ok(Target::Backup),
         (true, "") => Ok(Target::Latest),
         (false, until) => millis(until).map(Target::Until).ok_or_else(not_a_time),
-        (true, _) => Err(Invalid::new("until", "cannot be combined with latest")),
+        (true, _) => Err(Invalid::new("until", "cannot be combined with latest").with_code("conflicting_fields")),
     }
 }
 
@@ -67,12 +70,13 @@ impl Plan {
         };
         choose::check(&manifest, &request.cluster_id, target)?;
         let own = current.founding.as_ref().map(|founding| format!("{:032x}", founding.cluster));
-        let successor = choose::successor(&backups, &manifest.cluster_id).filter(|id| Some(*id) != own.as_deref()).map(|id| {
-            format!(
-                "cluster {id} replaced this backup's cluster, and its opt-outs are NOT restored; if it is the cluster that you \
-                 lost, do not confirm, and restore into a new cluster with --cluster {id}"
-            )
-        });
+        let successor =
+            choose::successor(&backups, &manifest.cluster_id).filter(|id| Some(*id) != own.as_deref()).map(|id| {
+                reason!("successor_not_restored", cluster_id = id).message(format!(
+                    "cluster {id} replaced this backup's cluster, and its opt-outs are NOT restored; if it is the \
+                 cluster that you lost, do not confirm, and restore it into a new cluster"
+                ))
+            });
         backups.retain(|other| other.cluster_id == manifest.cluster_id && other.name != manifest.name);
         backups.insert(0, manifest.clone());
         store.check_key(&manifest)?;
@@ -107,11 +111,13 @@ impl Plan {
         plan.settle_rollouts(request.enforce_rollouts);
         let mut webhooks = plan.kept.tenants.iter().flat_map(|tenant| tenant.webhooks.values());
         if webhooks.any(|webhook| matches!(webhook.direction, Direction::Outbound(_))) {
-            plan.notes.push("outbound webhooks are paused after a restore; resume each with dnc webhook resume".into());
+            plan.notes
+                .push(reason!("webhooks_paused").message("outbound webhooks are paused after a restore; resume each"));
         }
         if request.with_keys && plan.kept.keys.is_none() {
             plan.notes.push(
-                "this backup is from a release that did not back up API keys; create new ones: dnc key create".into(),
+                reason!("keys_not_restored")
+                    .message("this backup is from a release that did not back up API keys; create new ones"),
             );
         }
         Ok(plan)
@@ -164,24 +170,24 @@ impl Plan {
             *more = "and more (see dnc doctor)".into();
         }
         if !stages.is_empty() {
-            self.notes.push(format!(
-                "these registries are restored at a rollout stage, not enforced: {}; enforce them with dnc rollout set",
+            self.notes.push(reason!("rollouts_restored").message(format!(
+                "these registries are restored at a rollout stage, not enforced: {}; enforce them",
                 stages.join(", ")
-            ));
+            )));
         }
     }
 }
 
-fn missing_list(registry: &Registry, content: &Content) -> String {
+fn missing_list(registry: &Registry, content: &Content) -> Diagnostic {
     let name = &registry.name;
     let added = match content.additions.len() {
         0 => String::new(),
         count => format!(", and add the {count} numbers that were added by hand again"),
     };
-    format!(
-        "the list of registry {name} is not in the backup location, so the numbers that it covered are UNKNOWN; load it \
-         again with dnc import --registry {name} FILE{added}"
-    )
+    reason!("list_not_restored", registry = name).message(format!(
+        "the list of registry {name} is not in the backup location, so the numbers that it covered are UNKNOWN; \
+         load it again{added}"
+    ))
 }
 
 /// Whether a file has exactly the blocks of a version.

@@ -76,7 +76,8 @@ pub async fn run(
         later_changes_through: plan.replay.later_ms.map(time).unwrap_or_default(),
         replayed_changes,
         restored_keys,
-        notes: plan.notes,
+        notes: dnc_diagnostic::messages(&plan.notes),
+        diagnostics: plan.notes,
     })
 }
 

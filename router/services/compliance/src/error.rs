@@ -1,6 +1,7 @@
 //! Errors of call logs and evidence.
 
 use dnc_core::failure::{Failure, Invalid, Kind};
+use dnc_diagnostic::{Diagnose, Diagnostic, Reason, reason};
 
 /// Why a call log was not imported, or evidence was not produced.
 #[derive(Debug, thiserror::Error)]
@@ -16,7 +17,7 @@ pub enum Error {
     TooMany(usize),
     /// A call log cannot be read.
     #[error("{0}")]
-    File(String),
+    File(Diagnostic),
 }
 
 impl Failure for Error {
@@ -33,6 +34,17 @@ impl Failure for Error {
             Error::Invalid(why) => Some(why),
             Error::Audit(why) => why.invalid(),
             Error::TooMany(_) | Error::File(_) => None,
+        }
+    }
+}
+
+impl Diagnose for Error {
+    fn reason(&self) -> Reason {
+        match self {
+            Self::Invalid(why) => why.reason(),
+            Self::Audit(why) => why.reason(),
+            Self::TooMany(limit) => reason!("range_too_large", limit),
+            Self::File(why) => why.reason(),
         }
     }
 }

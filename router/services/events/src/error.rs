@@ -2,6 +2,7 @@
 
 use dnc_cluster::decide::ChangeError;
 use dnc_core::failure::{Failure, Invalid, Kind};
+use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_keyring::secrets::SecretError;
 use dnc_optouts::suppress;
 
@@ -82,5 +83,24 @@ impl Failure for Error {
 impl From<dnc_core::catalog::Refusal> for Error {
     fn from(why: dnc_core::catalog::Refusal) -> Error {
         ChangeError::Refused(why).into()
+    }
+}
+
+impl Diagnose for Error {
+    fn reason(&self) -> Reason {
+        match self {
+            Self::Invalid(why) => why.reason(),
+            Self::NotTheirs => reason!("permission_denied"),
+            Self::OtherCluster => reason!("cursor_of_other_cluster"),
+            Self::Full => reason!("too_many_subscribers"),
+            Self::Busy => reason!("rate_limited"),
+            Self::NotReady => reason!("not_ready"),
+            Self::NotSigned | Self::NeedsPassword => reason!("invalid_signature"),
+            Self::NotForwarded(..) => reason!("forwarding_failed"),
+            Self::NoReview => reason!("review_not_found"),
+            Self::Secret(..) | Self::NoSecret => reason!("secret_unavailable"),
+            Self::Change(why) => why.reason(),
+            Self::OptOut(why) => why.reason(),
+        }
     }
 }

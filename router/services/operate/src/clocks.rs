@@ -4,6 +4,7 @@ use dnc_clock::compare::{ClockComparison, ClockOffset, TOLERANCE_MS};
 use dnc_cluster::decide;
 use dnc_core::catalog::{Catalog, Change};
 use dnc_core::failure::Invalid;
+use dnc_diagnostic::reason;
 use dnc_proto::internal::{Router, VotersResponse};
 use dnc_proto::v1;
 use jiff::civil::Date;
@@ -36,9 +37,9 @@ pub fn jump(catalog: &Catalog, now_ms: u64) -> Option<Problem> {
     let [trusted, now] = [catalog.clock_jump_from(now_ms)?, now_ms].map(|ms| dnc_clock::time(ms / 1_000 * 1_000));
     Some(Problem {
         severity: Severity::Notice,
-        what: format!(
+        what: reason!("clock_jumped", from = trusted, to = now).message(format!(
             "the cluster's clock jumped from {trusted} to {now}, or the cluster was down that long; opt-outs and audit records do not expire"
-        ),
+        )),
         advice: "if the clock is wrong, correct it; otherwise run `dnc cluster confirm-clock` with today's date".into(),
     })
 }
@@ -69,7 +70,8 @@ impl Operators {
 fn problem(whose: &str, off: ClockOffset) -> Problem {
     Problem {
         severity: Severity::Degraded,
-        what: format!("the clock of {whose} is {off}; list ages are computed from the cluster clock instead"),
+        what: reason!("clock_skew")
+            .message(format!("the clock of {whose} is {off}; list ages are computed from the cluster clock instead")),
         advice: "correct that machine's clock and synchronize it with NTP (chrony, systemd-timesyncd)".into(),
     }
 }
@@ -87,7 +89,10 @@ mod tests {
 
     fn named(own_ms: u64, nodes: [Option<u64>; 3], voters: Option<&VotersResponse>) -> Vec<String> {
         let problems = problems(compare(own_ms, &dnc_cluster::node_clocks(&clocks_of_nodes(nodes))).as_ref(), voters);
-        problems.into_iter().map(|problem| problem.what.split(';').next().unwrap_or_default().to_owned()).collect()
+        problems
+            .into_iter()
+            .map(|problem| problem.what.message.split(';').next().unwrap_or_default().to_owned())
+            .collect()
     }
 
     #[test]

@@ -5,6 +5,7 @@
 
 use dnc_core::catalog::{Clue, Duty, Node, Repair};
 use dnc_core::ids::{NodeId, ShardId};
+use dnc_diagnostic::{Diagnostic, reason};
 
 use super::snapshot::{ClusterSnapshot, Shard, State};
 
@@ -17,7 +18,7 @@ pub struct Problem {
     /// How bad it is.
     pub severity: Severity,
     /// What is so.
-    pub what: String,
+    pub what: Diagnostic,
     /// What to do about it.
     pub advice: String,
 }
@@ -72,10 +73,9 @@ pub fn named(shards: &[ShardId]) -> String {
 fn not_placed(picture: &ClusterSnapshot) -> Problem {
     let joined = picture.catalog.nodes.len();
     let what = match &picture.catalog.founding {
-        None => "this router has no cluster metadata yet".into(),
-        Some(founding) => {
-            format!("the shards are not placed: {joined} of {} nodes have joined", founding.initial_nodes)
-        }
+        None => reason!("not_ready").message("this router has no cluster metadata yet"),
+        Some(founding) => reason!("shards_not_placed")
+            .message(format!("the shards are not placed: {joined} of {} nodes have joined", founding.initial_nodes)),
     };
     let advice = "start the meta voters and the initial nodes, and check that they can reach each other".into();
     Problem { severity: Severity::Down, what, advice }
@@ -85,7 +85,7 @@ fn not_placed(picture: &ClusterSnapshot) -> Problem {
 pub fn router_not_ready() -> Problem {
     Problem {
         severity: Severity::Down,
-        what: "this router is not ready: it may return UNKNOWN and reject imports".into(),
+        what: reason!("not_ready").message("this router is not ready: it may return UNKNOWN and reject imports"),
         advice: "wait a few seconds; if this persists, its log says why".into(),
     }
 }
@@ -95,9 +95,10 @@ fn being_restored(picture: &ClusterSnapshot) -> Option<Problem> {
     picture.catalog.restoring.as_ref()?;
     Some(Problem {
         severity: Severity::Down,
-        what: "a backup is being restored: until the restore finishes, no check returns CLEAR and only new opt-outs \
-            are accepted"
-            .into(),
+        what: reason!("restore_in_progress").message(
+            "a backup is being restored: until the restore finishes, no check returns CLEAR and only new opt-outs \
+            are accepted",
+        ),
         advice: "wait for the restore; if it was interrupted, run the same command again: dnc backup restore".into(),
     })
 }
@@ -112,10 +113,10 @@ fn awaited(picture: &ClusterSnapshot) -> Option<Problem> {
     };
     Some(Problem {
         severity: Severity::Down,
-        what: format!(
+        what: reason!("awaiting_restore", cluster_id = format!("{other:032x}")).message(format!(
             "{sign} cluster {other:032x}, whose opt-outs are missing here: unlisted numbers are UNKNOWN, and no backups \
              are made"
-        ),
+        )),
         advice:
             "restore it: dnc backup restore LOCATION --latest --with-keys; or, if this cluster does not need its data: dnc backup \
             start-fresh"
@@ -126,16 +127,17 @@ fn awaited(picture: &ClusterSnapshot) -> Option<Problem> {
 /// A cluster that was restored from a backup, to which nobody has brought yet what came after.
 fn unconfirmed(picture: &ClusterSnapshot) -> Option<Problem> {
     let restored = picture.catalog.restored.as_ref().filter(|restored| restored.unconfirmed)?;
-    let since = restored.details.as_ref().map_or("the backup".into(), |it| dnc_clock::time(it.complete_through_ms));
+    let since = restored.details.as_ref().map(|it| dnc_clock::time(it.complete_through_ms));
     Some(Problem {
         severity: Severity::Down,
-        what: format!(
+        what: reason!("restore_unconfirmed", since = since.clone().unwrap_or_default()).message(format!(
             "the cluster was restored from backup {}, and later opt-outs may be missing: unlisted numbers are UNKNOWN",
             restored.backup_id()
-        ),
+        )),
         advice: format!(
-            "re-enter the opt-outs, revocations, list changes, rules, settings and legal holds since {since} (see \
-             docs/backup.md), then run: dnc backup confirm"
+            "re-enter the opt-outs, revocations, list changes, rules, settings and legal holds since {} (see \
+             docs/backup.md), then run: dnc backup confirm",
+            since.as_deref().unwrap_or("the backup")
         ),
     })
 }
@@ -151,10 +153,10 @@ fn shards_at_a_loss(picture: &ClusterSnapshot) -> Vec<Problem> {
     if !lost.is_empty() {
         problems.push(Problem {
             severity: Severity::Down,
-            what: format!(
+            what: reason!("no_quorum", shards = lost).message(format!(
                 "no quorum for {}: the affected numbers are UNKNOWN, and opt-outs for them fail",
                 named(&lost)
-            ),
+            )),
             advice: "bring back the nodes listed below; if their data is permanently lost, run: dnc cluster recover"
                 .into(),
         });
@@ -163,14 +165,18 @@ fn shards_at_a_loss(picture: &ClusterSnapshot) -> Vec<Problem> {
     if !vacant.is_empty() {
         problems.push(Problem {
             severity: Severity::Degraded,
-            what: format!("recovery without a quorum left {} under-replicated", named(&vacant)),
+            what: reason!("under_replicated", shards = vacant)
+                .message(format!("recovery without a quorum left {} under-replicated", named(&vacant))),
             advice: "wait for the replicas to be rebuilt automatically; if no plan is running, add nodes".into(),
         });
     }
     if !leaderless.is_empty() {
         problems.push(Problem {
             severity: Severity::Down,
-            what: format!("no leader for {}: opt-outs for the affected numbers are delayed", named(&leaderless)),
+            what: reason!("no_leader", shards = leaderless).message(format!(
+                "no leader for {}: opt-outs for the affected numbers are delayed",
+                named(&leaderless)
+            )),
             advice: "an election takes about 2 seconds; if this persists, check that the nodes can reach each other's \
                 Raft addresses"
                 .into(),
@@ -190,26 +196,29 @@ pub fn of_node(picture: &ClusterSnapshot, node: &Node) -> Vec<Problem> {
         picture.held_by(id).filter(|(_, own)| *own == state).map(|(shard, _)| shard.id).collect()
     };
     let held = picture.held_by(id).count();
-    let problem = |severity, what: String, advice: String| Problem { severity, what, advice };
+    let problem = |severity, what: Diagnostic, advice: String| Problem { severity, what, advice };
     let mut problems = Vec::new();
     if let Err(why) = picture.answer(id) {
         problems.push(absent(picture, node, held, why));
     }
     if let Some(why) = picture.ailment(id) {
-        let what = format!("node {id} is read-only and cannot lead: {why}; it still serves checks");
+        let what = reason!("node_read_only", node = id)
+            .message(format!("node {id} is read-only and cannot lead: {why}; it still serves checks"));
         problems.push(problem(Severity::Degraded, what, FOR_A_DISK.into()));
     }
     problems.extend(of_damage(picture, id));
     let missing = with(State::Missing);
     if !missing.is_empty() {
-        let what = format!("node {id} is not running its replicas of {}", named(&missing));
+        let what = reason!("replicas_not_running", node = id)
+            .message(format!("node {id} is not running its replicas of {}", named(&missing)));
         let advice =
             format!("check its log; if its disk is damaged, stop the node and replace it: dnc cluster replace {id}");
         problems.push(problem(Severity::Degraded, what, advice));
     }
     let loading = with(State::Loading);
     if !loading.is_empty() {
-        let what = format!("node {id} has not loaded the active lists of {} into memory", named(&loading));
+        let what = reason!("lists_loading", node = id)
+            .message(format!("node {id} has not loaded the active lists of {} into memory", named(&loading)));
         let advice =
             "wait while it loads them from disk or from its peers; the other replicas serve checks in the meantime"
                 .into();
@@ -223,26 +232,30 @@ pub fn of_node(picture: &ClusterSnapshot, node: &Node) -> Vec<Problem> {
 fn of_damage(picture: &ClusterSnapshot, id: NodeId) -> Option<Problem> {
     let (what, advice) = match picture.catalog.moves.repairs.get(&id)? {
         Repair::Granted if picture.catalog.recoveries.gave_up(id) => (
-            format!("node {id} was abandoned when its shards were recovered without it"),
+            reason!("node_lost", node = id)
+                .message(format!("node {id} was abandoned when its shards were recovered without it")),
             "wait for its replicas to be rebuilt automatically; if no plan is running, add nodes; if the node \
              comes back, it joins with a new ID and without its data"
                 .into(),
         ),
         Repair::Waiting => (
-            format!("node {id} found corrupt data and is waiting for approval to discard it"),
+            reason!("repair_waiting", node = id)
+                .message(format!("node {id} found corrupt data and is waiting for approval to discard it")),
             "bring back any nodes that are down; approval is automatic once no other node is being replaced, no \
              plan is running, and each of its shards has a quorum of intact replicas without it"
                 .into(),
         ),
         Repair::Granted => (
-            format!("node {id} found corrupt data and is discarding it"),
+            reason!("repair_in_progress", node = id)
+                .message(format!("node {id} found corrupt data and is discarding it")),
             format!(
                 "wait for it to rejoin automatically with a new ID; if it does not, restart it, or rebuild its \
                  replicas on another node: dnc cluster replace {id}"
             ),
         ),
         Repair::Succeeded(by) => (
-            format!("node {id} discarded its corrupt data and rejoined as node {by}"),
+            reason!("repair_in_progress", node = id)
+                .message(format!("node {id} discarded its corrupt data and rejoined as node {by}")),
             format!("wait for its replicas to be rebuilt there; if no plan is running, run: dnc cluster replace {id}"),
         ),
     };
@@ -254,8 +267,10 @@ fn absent(picture: &ClusterSnapshot, node: &Node, held: usize, why: &str) -> Pro
     let id = node.id;
     let severity = if held > 0 { Severity::Degraded } else { Severity::Notice };
     let what = match held {
-        0 => format!("node {id} is unreachable ({why}); it has no replicas"),
-        _ => format!("node {id} is unreachable ({why}); it has {held} replicas"),
+        0 => reason!("node_unreachable", node = id)
+            .message(format!("node {id} is unreachable ({why}); it has no replicas")),
+        _ => reason!("node_unreachable", node = id, replicas = held)
+            .message(format!("node {id} is unreachable ({why}); it has {held} replicas")),
     };
     let advice = match picture.catalog.duty(id) {
         Duty::Lost if held > 0 => {
@@ -281,29 +296,31 @@ fn of_duty(picture: &ClusterSnapshot, id: NodeId, held: usize) -> Option<Problem
     let duty = picture.catalog.duty(id);
     let plan = picture.catalog.moves.plan.as_ref();
     let leaves = plan.is_some_and(|plan| !plan.cancelled && plan.left.iter().any(|step| step.from == id));
-    let notice = |what: String, advice: String| Some(Problem { severity: Severity::Notice, what, advice });
+    let notice = |what: Diagnostic, advice: String| Some(Problem { severity: Severity::Notice, what, advice });
     match duty {
         Duty::Serving if plan.is_none() && picture.is_idle(id) && picture.answer(id).is_ok() => notice(
-            format!("node {id} has no replicas"),
+            reason!("node_empty", node = id).message(format!("node {id} has no replicas")),
             "rebalance the cluster: dnc cluster plan, then dnc cluster apply".into(),
         ),
         Duty::Serving => None,
         Duty::Draining | Duty::Lost if held > 0 && !leaves && plan.is_none() => Some(Problem {
             severity: if duty == Duty::Lost { Severity::Degraded } else { Severity::Notice },
-            what: format!("node {id} still has {held} replicas to move off, but no plan is running"),
+            what: reason!("drain_stalled", node = id)
+                .message(format!("node {id} still has {held} replicas to move off, but no plan is running")),
             advice: format!(
                 "move them: dnc cluster apply; or return the node to service: dnc cluster recommission {id}"
             ),
         }),
         Duty::Draining if picture.is_idle(id) => notice(
-            format!("node {id} is drained and has no replicas"),
+            reason!("node_drained", node = id).message(format!("node {id} is drained and has no replicas")),
             format!(
                 "stop it and run dnc cluster decommission {id}, or return it to service: dnc cluster recommission {id}"
             ),
         ),
-        Duty::Lost if picture.is_idle(id) && picture.answer(id).is_ok() => {
-            notice(format!("node {id} is marked as lost and has no replicas"), format!("dnc cluster decommission {id}"))
-        }
+        Duty::Lost if picture.is_idle(id) && picture.answer(id).is_ok() => notice(
+            reason!("node_lost", node = id).message(format!("node {id} is marked as lost and has no replicas")),
+            format!("dnc cluster decommission {id}"),
+        ),
         Duty::Draining | Duty::Lost => None,
     }
 }
@@ -336,7 +353,7 @@ mod tests {
     }
 
     fn says(problems: &[Problem], severity: Severity, what: &str, advice: &str) {
-        let fits = |problem: &&Problem| problem.what.contains(what) && problem.advice.contains(advice);
+        let fits = |problem: &&Problem| problem.what.message.contains(what) && problem.advice.contains(advice);
         let found = problems.iter().find(fits);
         assert_eq!(found.map(|problem| problem.severity), Some(severity), "{problems:?}");
     }

@@ -36,6 +36,7 @@ use dnc_core::failure::{Failure, Invalid, Kind};
 use dnc_core::ids::{NodeId, ShardId};
 use dnc_core::moving::{self, plan::Impossible};
 use dnc_core::number::PhoneNumber;
+use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_meta_client::CatalogSnapshot;
 use dnc_proto::v1;
 use dnc_proto::v1::explain_request::What;
@@ -267,5 +268,22 @@ fn possible(picture: &ClusterSnapshot, wanted: &DesiredDuties) -> Result<Forecas
     match outlook.stuck(picture) {
         Some(shard) => Err(Error::Stuck(shard.clone())),
         None => Ok(outlook),
+    }
+}
+
+impl Diagnose for Error {
+    fn reason(&self) -> Reason {
+        match self {
+            Self::Invalid(why) => why.reason(),
+            Self::NotReady => reason!("not_ready"),
+            Self::UnknownNode(node) => reason!("node_not_found", node),
+            Self::UnknownShard(shard) => reason!("shard_not_found", shard),
+            Self::NoPlan => reason!("plan_not_found"),
+            Self::Impossible(..) => reason!("plan_impossible"),
+            Self::Stuck(..) => reason!("no_quorum"),
+            Self::Unfit(..) => reason!("operation_not_possible"),
+            Self::Change(why) => why.reason(),
+            Self::HalfDone { node, why, .. } => reason!("plan_not_started", node, cause = why.reason().code),
+        }
     }
 }

@@ -3,10 +3,9 @@
 use dnc_core::catalog::{Duty, Node};
 use dnc_proto::v1;
 
-use super::forecast;
 use super::health::{self, Problem};
-use super::progress;
 use super::snapshot::{ClusterSnapshot, Shard, State};
+use super::{forecast, progress};
 
 /// Everything on one screen; with what else is wrong.
 pub fn status(picture: &ClusterSnapshot, others: Vec<Problem>, now_ms: u64) -> v1::ClusterStatus {
@@ -97,7 +96,13 @@ fn shard(picture: &ClusterSnapshot, shard: &Shard) -> v1::ClusterShard {
 }
 
 fn problem(problem: Problem) -> v1::ClusterProblem {
-    v1::ClusterProblem { severity: problem.severity.as_str().into(), what: problem.what, advice: problem.advice }
+    v1::ClusterProblem {
+        severity: problem.severity.as_str().into(),
+        what: problem.what.message,
+        code: problem.what.code,
+        params: problem.what.params,
+        advice: problem.advice,
+    }
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 //! Whether they may is decided by the voter that leads the others (`dnc_meta`).
 
 use dnc_cluster::decide;
+use dnc_diagnostic::{Diagnostic, reason};
 use dnc_meta_client::VoterChange;
 use dnc_proto::internal::{VoterSeen, VoterState, VotersResponse};
 use dnc_proto::v1;
@@ -26,7 +27,13 @@ impl Operators {
         let voter = request.voter;
         let revision = self.change_voter(voter, VoterChange::Add).await?;
         let voters = self.count_voters().await;
-        Ok(v1::VoterAdded { voter, voters, note: note(voters), revision })
+        Ok(v1::VoterAdded {
+            voter,
+            voters,
+            note: dnc_diagnostic::messages(&note(voters)).concat(),
+            diagnostics: note(voters),
+            revision,
+        })
     }
 
     /// Has the other meta voters go on without one.
@@ -34,7 +41,13 @@ impl Operators {
         let voter = request.voter;
         let revision = self.change_voter(voter, VoterChange::Remove).await?;
         let voters = self.count_voters().await;
-        Ok(v1::VoterRemoved { voter, voters, note: note(voters), revision })
+        Ok(v1::VoterRemoved {
+            voter,
+            voters,
+            note: dnc_diagnostic::messages(&note(voters)).concat(),
+            diagnostics: note(voters),
+            revision,
+        })
     }
 
     /// The catalog's revision when it was done.
@@ -57,11 +70,14 @@ impl Operators {
 }
 
 /// What is to be known of so many voters.
-fn note(voters: u32) -> String {
+fn note(voters: u32) -> Vec<Diagnostic> {
     if voters == 0 || voters % 2 == 1 {
-        return String::new();
+        return Vec::new();
     }
-    format!("{voters} voters tolerate no more failures than {}: add or remove one", voters - 1)
+    vec![
+        reason!("even_voter_count", count = voters)
+            .message(format!("{voters} voters tolerate no more failures than {}: add or remove one", voters - 1)),
+    ]
 }
 
 /// What is not as it should be with the meta voters. Checks and opt-outs go on without any of them.
@@ -85,10 +101,10 @@ fn leaderless(told: &Result<VotersResponse, String>) -> Option<Problem> {
     };
     Some(Problem {
         severity: Severity::Degraded,
-        what: format!(
+        what: reason!("meta_unavailable").message(format!(
             "the meta group has no leader with a quorum ({why}), so imports, rule changes, node joins and other \
              metadata changes are blocked"
-        ),
+        )),
         advice: "an election takes about 2 seconds; if this persists, restart voters until a majority is running"
             .into(),
     })
@@ -110,9 +126,9 @@ fn unknown(voter: u64, told: &VotersResponse) -> Option<Problem> {
     let without = Some(started_without(voter, told)).filter(|without| !without.is_empty())?;
     Some(Problem {
         severity: Severity::Degraded,
-        what: format!(
+        what: reason!("voter_not_configured", voter).message(format!(
             "meta voter {voter} is missing from the --voters list of {without}, so it is unreachable from there"
-        ),
+        )),
         advice: format!(
             "restart {without} with a list that includes it, or remove it from the group: dnc cluster \
              remove-voter {voter}"
@@ -128,13 +144,19 @@ fn of_voter(seen: &VoterSeen, without: &str) -> Option<Problem> {
         VoterState::Votes if why.is_empty() => return None,
         // Nobody could ask it: that is another problem.
         _ if seen.belongs() && address.is_empty() => return None,
-        VoterState::Votes => (format!("meta voter {voter} is read-only and cannot lead: {why}"), FOR_A_DISK.to_owned()),
+        VoterState::Votes => (
+            reason!("voter_read_only", voter)
+                .message(format!("meta voter {voter} is read-only and cannot lead: {why}")),
+            FOR_A_DISK.to_owned(),
+        ),
         VoterState::Learns => (
-            format!("meta voter {voter} is catching up and is not voting yet"),
+            reason!("voter_catching_up", voter)
+                .message(format!("meta voter {voter} is catching up and is not voting yet")),
             "wait: it starts voting automatically when it has caught up".to_owned(),
         ),
         VoterState::Lost => (
-            format!("meta voter {voter} lost its data directory and is not participating"),
+            reason!("voter_lost", voter)
+                .message(format!("meta voter {voter} lost its data directory and is not participating")),
             format!("replace it: dnc cluster replace-voter {voter}"),
         ),
         VoterState::New => {
@@ -146,14 +168,17 @@ fn of_voter(seen: &VoterSeen, without: &str) -> Option<Problem> {
                 }
             };
             (
-                format!("meta voter {voter} is running but has not been added to the group"),
+                reason!("voter_not_added", voter)
+                    .message(format!("meta voter {voter} is running but has not been added to the group")),
                 format!("{restart}add it: dnc cluster add-voter {voter}"),
             )
         }
         VoterState::Outside => {
             severity = Severity::Notice;
             (
-                format!("meta voter {voter} is in the --voters lists but is not a member of the group ({why})"),
+                reason!("voter_not_member", voter).message(format!(
+                    "meta voter {voter} is in the --voters lists but is not a member of the group ({why})"
+                )),
                 format!(
                     "remove it from the lists, or start it with an empty data directory and run: dnc cluster \
                      add-voter {voter}"
@@ -161,7 +186,7 @@ fn of_voter(seen: &VoterSeen, without: &str) -> Option<Problem> {
             )
         }
         VoterState::Silent | VoterState::Unspecified => (
-            format!("meta voter {voter} is unreachable ({why})"),
+            reason!("voter_unreachable", voter).message(format!("meta voter {voter} is unreachable ({why})")),
             format!(
                 "restart it at {address}; if its data is lost or corrupt, start it with an empty data directory \
                  and run: dnc cluster replace-voter {voter}"

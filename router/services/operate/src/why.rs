@@ -6,8 +6,7 @@ use dnc_clock as clock;
 use dnc_core::catalog::{Duty, Move, Node};
 use dnc_core::ids::{NodeId, Position, ShardId};
 use dnc_core::moving::step::{self, Step, Taker, Waiting};
-use dnc_proto::internal as wire;
-use dnc_proto::v1;
+use dnc_proto::{internal as wire, v1};
 
 use super::health::{self, Severity, named};
 use super::snapshot::{ClusterSnapshot, Shard, State};
@@ -91,7 +90,7 @@ pub fn node(picture: &ClusterSnapshot, id: NodeId) -> Option<v1::Explanation> {
         }
     }
     let problems = health::of_node(picture, known);
-    details.extend(problems.iter().map(|problem| problem.what.clone()));
+    details.extend(problems.iter().map(|problem| problem.what.to_string()));
     let advice = problems.into_iter().map(|problem| problem.advice).collect();
     Some(v1::Explanation { subject: format!("node {id}"), state, details, advice })
 }

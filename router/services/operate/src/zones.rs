@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use dnc_core::catalog::Duty;
 use dnc_core::ids::{NodeId, ShardId};
+use dnc_diagnostic::reason;
 use dnc_proto::internal::{VoterState, VotersResponse};
 use dnc_proto::v1;
 
@@ -97,10 +98,10 @@ impl<'a> Zones<'a> {
                 crowded.iter().filter(|(_, zones)| zones.contains(zone)).map(|it| it.0).collect();
             Problem {
                 severity: Severity::Degraded,
-                what: format!(
+                what: reason!("zone_has_too_many_replicas", zone, shards).message(format!(
                     "zone {zone:?} has too many replicas of {}: losing it would lose the quorum",
                     named(&shards)
-                ),
+                )),
                 advice:
                     "bring back the nodes of the other zones, or add nodes there; if no plan starts, as after a canceled \
                     one, run: dnc cluster apply"
@@ -109,14 +110,14 @@ impl<'a> Zones<'a> {
         });
         let of_voters = self.voters.iter().flat_map(|voters| voters.crowded(self.names.len())).map(|zone| Problem {
             severity: Severity::Degraded,
-            what: format!(
+            what: reason!("zone_has_too_many_voters", zone).message(format!(
                 "zone {zone:?} has too many meta voters: losing it would block imports and other metadata changes"
-            ),
+            )),
             advice: "move a voter to another zone (see docs/operations/more-or-fewer-voters.md)".into(),
         });
         let unzoned = self.unzoned.iter().map(|node| Problem {
             severity: Severity::Notice,
-            what: format!("node {node} has no zone and counts as being in a separate one, so the loss of a zone may do more harm than shown"),
+            what: reason!("node_without_zone", node).message(format!("node {node} has no zone and counts as being in a separate one, so the loss of a zone may do more harm than shown")),
             advice: "restart it with --zone".into(),
         });
         of_shards.chain(of_voters).chain(unzoned).collect()

@@ -10,12 +10,12 @@ use dnc_clock::now_ms;
 use dnc_cluster::SharedCluster;
 use dnc_cluster::decide::{self, ChangeError};
 use dnc_core::catalog::{Change, Refusal};
-use dnc_core::failure::MAX_ID_BYTES;
-use dnc_core::failure::{Failure, Invalid, Kind};
+use dnc_core::failure::{Failure, Invalid, Kind, MAX_ID_BYTES};
 use dnc_core::ids::{BadRequestId, RequestId, TenantId};
 use dnc_core::rule::{Pattern, Rule};
 use dnc_core::suppression::MAX_TEXT;
 use dnc_core::tenant::DEFAULT_TENANT_ID;
+use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_meta_client::{CatalogCache, CatalogSnapshot};
 use dnc_proto::v1;
 use tokio::time::Instant;
@@ -194,6 +194,18 @@ pub async fn count(cache: CatalogCache, stop: CancellationToken) {
         tokio::select! {
             changed = revisions.changed() => if changed.is_err() { return },
             () = stop.cancelled() => return,
+        }
+    }
+}
+
+impl Diagnose for Error {
+    fn reason(&self) -> Reason {
+        match self {
+            Self::Invalid(why) => why.reason(),
+            Self::Unknown => reason!("rule_not_found"),
+            Self::Global => reason!("default_tenant_required"),
+            Self::NotAdded { why, .. } => why.reason(),
+            Self::Change(why) => why.reason(),
         }
     }
 }

@@ -26,6 +26,7 @@ use dnc_core::failure::{Failure, Invalid, Kind};
 use dnc_core::ids::{ShardId, TenantId};
 use dnc_core::query::{ShardAnswer, ShardQuery};
 use dnc_core::tenant::DEFAULT_TENANT_ID;
+use dnc_diagnostic::{Diagnose, Reason, reason};
 use futures::{StreamExt, TryStreamExt};
 use jiff::civil::Date;
 use tokio::time::Instant;
@@ -203,4 +204,16 @@ fn share(part: u64, whole: u64) -> Option<f64> {
 /// Mean time of a request in milliseconds.
 fn mean_ms(counts: &Counts) -> Option<f64> {
     share(counts.micros, counts.requests).map(|micros| micros / 1_000.0)
+}
+
+impl Diagnose for Error {
+    fn reason(&self) -> Reason {
+        match self {
+            Self::Invalid(why) => why.reason(),
+            Self::NotTheirs => reason!("default_tenant_required"),
+            Self::NotReady => reason!("not_ready"),
+            Self::Incomplete(..) => reason!("shard_unavailable"),
+            Self::Unexpected(..) => reason!("internal"),
+        }
+    }
 }

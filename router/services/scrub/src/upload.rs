@@ -102,7 +102,11 @@ fn settings(header: v1::ScrubHeader, max_bytes: u64) -> std::result::Result<Scru
         header;
     Invalid::limit("csv_column", &csv_column, 256)?;
     let mode = match (header.blank_blocked, header.annotate) {
-        (true, true) => return Err(Invalid::new("blank_blocked", "cannot be combined with annotate")),
+        (true, true) => {
+            return Err(
+                Invalid::new("blank_blocked", "cannot be combined with annotate").with_code("conflicting_fields")
+            );
+        }
         (true, false) => Mode::BlankBlocked,
         (false, true) => Mode::Annotate,
         (false, false) => Mode::Split,

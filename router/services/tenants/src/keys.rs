@@ -14,6 +14,7 @@ use dnc_core::catalog::{Change, Refusal};
 use dnc_core::failure::{Failure, Invalid, Kind};
 use dnc_core::ids::TenantId;
 use dnc_core::registry::check_name;
+use dnc_diagnostic::{Diagnose, Diagnostic, Reason, reason};
 use dnc_keyring::api_key::generate;
 use dnc_meta_client::CatalogSnapshot;
 use dnc_proto::v1;
@@ -42,7 +43,7 @@ pub struct Created {
     /// The key itself.
     pub key: ApiKey,
     /// Warnings for the client.
-    pub notes: Vec<String>,
+    pub notes: Vec<Diagnostic>,
 }
 
 /// Why a key was not made, replaced or revoked.
@@ -106,7 +107,7 @@ impl ApiKeys {
         tenant: TenantId,
         request: v1::CreateKeyRequest,
     ) -> Result<Created, Error> {
-        check_name(&request.name).map_err(|why| Invalid::new("name", why.to_string()))?;
+        check_name(&request.name).map_err(|why| Invalid::new("name", why.to_string()).with_code("invalid_name"))?;
         let role: Role = request.role.parse().map_err(|why: ParseRoleError| Invalid::new("role", why.to_string()))?;
         at_most("expires_in", request.expires_in, MAX_LIFE)?;
         at_most("numbers_per_s", request.numbers_per_s.into(), MAX_RATE.into())?;
@@ -140,17 +141,21 @@ impl ApiKeys {
         let ends_ms = after(created_ms, overlap);
         let expires_ms = match (request.keep_expiry, request.expires_in) {
             (true, 0) => old.expires_ms,
-            (true, _) => return Err(Invalid::new("keep_expiry", "cannot be combined with expires_in").into()),
+            (true, _) => {
+                return Err(Invalid::new("keep_expiry", "cannot be combined with expires_in")
+                    .with_code("conflicting_fields")
+                    .into());
+            }
             (false, seconds) => (seconds > 0).then(|| after(created_ms, seconds)),
         };
         let made = self.make(|id, digest| KeyRecord { id, digest, created_ms, expires_ms, ..(*old).clone() })?;
         let mut created = self.keep(made, |successor| Change::RotateKey { key: old.id, ends_ms, successor }).await?;
         if let (Some(old_end), None) = (old.expires_ms, expires_ms) {
-            created.notes.push(format!(
+            created.notes.push(reason!("key_never_expires").message(format!(
                 "the new key never expires, although the old one was set to expire at {}; to have it expire, \
-                 rotate with keep_expiry or expires_in (in the CLI, --keep-expiry or --expires-in)",
+                 rotate it again and keep or set the expiration",
                 dnc_clock::time(old_end)
-            ));
+            )));
         }
         Ok(created)
     }
@@ -210,6 +215,18 @@ fn after(ms: u64, seconds: u64) -> u64 {
 /// Whether a key is shown to them.
 fn sees(by: &Principal, key: &KeyRecord) -> bool {
     by.tenant.is_none() || by.tenant == key.tenant
+}
+
+impl Diagnose for Error {
+    fn reason(&self) -> Reason {
+        match self {
+            Self::Invalid(why) => why.reason(),
+            Self::Unknown => reason!("key_not_found"),
+            Self::Denied(..) => reason!("permission_denied"),
+            Self::Own => reason!("key_revokes_itself"),
+            Self::Change(why) => why.reason(),
+        }
+    }
 }
 
 #[cfg(test)]

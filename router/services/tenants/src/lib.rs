@@ -20,6 +20,7 @@ use dnc_core::ids::TenantId;
 use dnc_core::registry::check_name;
 use dnc_core::release::TENANT_ISOLATION;
 use dnc_core::tenant::{DEFAULT_TENANT_ID, SettingsPatch, Tenant, Terms};
+use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_meta_client::CatalogSnapshot;
 use dnc_proto::v1;
 use tracing::info;
@@ -62,9 +63,7 @@ pub enum Error {
     )]
     Shortens,
     /// A legal hold forbids the change.
-    #[error(
-        "a legal hold forbids shortening the audit retention and turning recording off; `dnc audit policy --lift-hold` lifts it"
-    )]
+    #[error("a legal hold forbids shortening the audit retention and turning recording off; lift the hold first")]
     Held,
     /// The cluster's feature level is too low.
     #[error("this setting needs feature level {TENANT_ISOLATION}; `dnc cluster upgrade` shows the remaining steps")]
@@ -137,7 +136,7 @@ impl Tenants {
     /// Creates a tenant, or finds an identical one. By default it has no subscriptions and requires a federal registry.
     pub async fn create(&self, by: &Principal, request: v1::CreateTenantRequest) -> Result<Found, Error> {
         let deadline = decide::deadline();
-        check_name(&request.name).map_err(|why| Invalid::new("name", why.to_string()))?;
+        check_name(&request.name).map_err(|why| Invalid::new("name", why.to_string()).with_code("invalid_name"))?;
         let (holds, requires) = (request.holds.as_ref(), request.requires.as_ref());
         let known =
             decide::recent(&self.cluster, |catalog| terms::read(catalog, &Terms::default(), holds, requires).is_ok())
@@ -216,3 +215,18 @@ impl Tenants {
 
 #[cfg(test)]
 mod tests;
+
+impl Diagnose for Error {
+    fn reason(&self) -> Reason {
+        match self {
+            Self::Invalid(why) => why.reason(),
+            Self::Unknown => reason!("tenant_not_found"),
+            Self::Denied(field, _) => reason!("permission_denied", field),
+            Self::Loosens(..) => reason!("permission_denied"),
+            Self::Shortens => reason!("retention_not_confirmed"),
+            Self::Held => reason!("legal_hold"),
+            Self::NotUpgraded => reason!("upgrade_required"),
+            Self::Change(why) => why.reason(),
+        }
+    }
+}

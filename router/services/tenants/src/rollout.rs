@@ -8,6 +8,7 @@ use dnc_core::gate::{Passage, Stage, can_roll_out};
 use dnc_core::ids::TenantId;
 use dnc_core::registry::Registry;
 use dnc_core::tenant::Holds;
+use dnc_diagnostic::{Diagnose, Reason};
 use dnc_proto::v1;
 use dnc_reports::{Period, ReportScope, Reports};
 use jiff::Span;
@@ -99,5 +100,14 @@ impl Failure for Error {
 
     fn invalid(&self) -> Option<&Invalid> {
         if let Error::Invalid(why) = self { Some(why) } else { None }
+    }
+}
+
+impl Diagnose for Error {
+    fn reason(&self) -> Reason {
+        match self {
+            Self::Invalid(why) => why.reason(),
+            Self::Report(why) => why.reason(),
+        }
     }
 }

@@ -92,7 +92,8 @@ fn areas(
             (true, _) | (false, []) => return Err(bad("must have either all area codes or a list of area codes")),
             (false, areas) => {
                 let regions = Regions::read(areas, registry.kind, &registry.settings);
-                let regions = regions.map_err(|why| bad(&format!("has an invalid area code: {why}")))?;
+                let regions = regions
+                    .map_err(|why| bad(&format!("has an invalid area code: {why}")).with_code("invalid_area"))?;
                 if whole && regions.whole { AreaSet::All } else { AreaSet::These(regions.areas) }
             }
         };

@@ -39,6 +39,9 @@ async fn a_registry_has_this_form() {
     let note = made["notes"][0].take();
     assert!(note.as_str().expect("text").contains("until registry tx covers them"), "{note}");
     made["notes"] = json!(["what to do"]);
+    let diagnostics = made.as_object_mut().and_then(|fields| fields.remove("diagnostics")).expect("diagnostics");
+    assert_eq!(diagnostics[0]["code"], "coverage_gap");
+    assert_eq!(diagnostics[0]["params"], json!({"registry": "tx", "areas": uncovered}));
     let created: jiff::Timestamp = made["created_at"].take().as_str().expect("text").parse().expect("RFC 3339");
     assert!(created.as_second() > 0);
     assert_eq!(

@@ -61,8 +61,12 @@ mod tests {
 
     #[test]
     fn problems_come_with_their_advice_and_an_old_picture_is_not_called_healthy() {
-        let problem =
-            ClusterProblem { severity: "notice".into(), what: "node 4 is idle".into(), advice: "apply".into() };
+        let problem = ClusterProblem {
+            severity: "notice".into(),
+            what: "node 4 is idle".into(),
+            advice: "apply".into(),
+            ..Default::default()
+        };
         let nodes = vec![ClusterNode { node: 4, address: "n4:7420".into(), ..Default::default() }];
         let status = ClusterStatus { healthy: true, problems: vec![problem], nodes, ..Default::default() };
         let mut seen = Seen { status, shards: vec![ClusterShard::default()], ..Default::default() };

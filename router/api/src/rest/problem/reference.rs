@@ -3,6 +3,7 @@
 use std::fmt::Write;
 
 use dnc_core::failure::{Failure, Kind};
+use dnc_diagnostic::{Diagnose, Reason, reason};
 use serde_json::{Value, json};
 use utoipa::PartialSchema;
 
@@ -13,7 +14,7 @@ const INTRODUCTION: &str = "# Error codes
 Generated from the code by `make reference`. **After any error, do not call the number.**
 
 A REST error is `application/problem+json` with one of these values in `code`. Over gRPC, the same error has the status shown, if any. Codes \
-are stable across releases; messages are not. [The API](../calling.md) explains when to retry.
+are stable across releases; messages are not. [The API](../calling.md) explains when to retry. The [reason](reasons.md) is more specific.
 
 | code | HTTP status | gRPC status | meaning |
 | --- | --- | --- | --- |
@@ -57,4 +58,10 @@ fn the_error_reference_is_current() {
         writeln!(page, "| `{name}` | {status} | {grpc} | {meaning} |").expect("a string");
     }
     expect_test::expect_file![concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/errors.md")].assert_eq(&page);
+}
+
+impl Diagnose for Sample {
+    fn reason(&self) -> Reason {
+        reason!("sample")
+    }
 }

@@ -15,6 +15,7 @@ use dnc_core::catalog::Catalog;
 use dnc_core::failure::{Failure, Kind};
 use dnc_core::ids::TenantId;
 use dnc_core::share::Shortage;
+use dnc_diagnostic::{Diagnose, Reason, reason};
 use parking_lot::Mutex;
 
 pub use self::connections::{ConnectionSlot, Connections};
@@ -129,4 +130,14 @@ fn rejected(
 
 pub fn count_rejection(what: &'static str) {
     metrics::counter!("dnc_router_refused_total", "what" => what).increment(1);
+}
+
+impl Diagnose for Overloaded {
+    fn reason(&self) -> Reason {
+        match self {
+            Self::Router(resource, _) => reason!("router_overloaded", resource),
+            Self::Tenant(resource, _) => reason!("tenant_overloaded", resource),
+            Self::Anonymous(..) => reason!("rate_limited"),
+        }
+    }
 }

@@ -21,6 +21,7 @@ use dnc_cluster::shares::Account;
 use dnc_core::access::{ApiKey, BadApiKey, Denied, Principal, is_same};
 use dnc_core::failure::{Failure, Kind};
 use dnc_core::privacy::{log_key, masked_account};
+use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_meta_client::CatalogSnapshot;
 use http::HeaderValue;
 use serde::{Deserialize, Serialize};
@@ -287,5 +288,22 @@ impl Failure for AuthError {
 
     fn retry_after(&self) -> Option<Duration> {
         if let AuthError::TooFast(wait) = self { Some(*wait) } else { None }
+    }
+}
+
+impl Diagnose for AuthError {
+    fn reason(&self) -> Reason {
+        match self {
+            Self::NoKey => reason!("key_required"),
+            Self::BadKey(..) | Self::Unknown => reason!("invalid_key"),
+            Self::Ended => reason!("key_expired"),
+            Self::EndedMeanwhile => reason!("key_expired_in_flight"),
+            Self::BadToken(..) => reason!("invalid_token"),
+            Self::NotYet => reason!("not_ready"),
+            Self::UndeclaredEndpoint | Self::Denied(..) => reason!("permission_denied"),
+            Self::OtherTenant => reason!("other_tenant"),
+            Self::NotClusterWide => reason!("cluster_key_required"),
+            Self::TooFast(..) => reason!("rate_limited"),
+        }
     }
 }

@@ -5,18 +5,9 @@ import { icon } from '../../icons.js';
 import { placeName } from '../../places.js';
 import { may } from '../../session.js';
 import { hint, html, link } from '../../ui.js';
-import { BASES, listName, reasonText, ruleText, sentence, TECHNOLOGIES } from '../../words.js';
+import { BASES, FAULTS, TECHNOLOGIES, listName, reasonText, ruleText, sentence } from '../../words.js';
 
 /** @typedef {[tone: Tone, text: unknown, detail?: unknown]} Fact */
-
-/** The list of a missing or expired part, and what is wrong with it. @type {Record<string, string>} */
-const FAULTS = {
-  stale: 'has expired',
-  never_loaded: 'has not been loaded',
-  not_covered: 'has not been loaded for this area code',
-  not_held: 'is not in your subscription for this number',
-  disabled: 'is turned off',
-};
 
 /** The time on the called person's clock, which differs if an area code spans time zones. @param {Api.CallingHours} hours @param {string | number} at */
 export const localTime = (hours, at) => listed([...new Set(hours.time_zones.map((zone) => clock(at, zone)))], 3);
@@ -54,7 +45,8 @@ function lists({ evidence, exemption, missing = [], unknown_cause: cause }) {
       facts.push(['', `Not on the ${listName(it)}`, dated]);
   }
   for (const it of missing) {
-    const isPlain = it.registry && FAULTS[it.fault] && !it.message.includes('future');
+    const isDatedAhead = it.fault === 'stale' && !it.days_too_old;
+    const isPlain = it.registry && FAULTS[it.fault] && !isDatedAhead;
     const text = isPlain ? `Can't verify: the ${listName(it)} ${FAULTS[it.fault]}` : `Can't verify: ${it.message}`;
     facts.push([
       'warn',

@@ -30,7 +30,7 @@ export function verdictOf(answer, fresh) {
 }
 
 /** Whether a closure, and not the time of day, stops the call. @param {Api.Answer} answer */
-export const hasClosure = ({ hours }) => Boolean(hours?.rule?.includes(' is closed to calls: '));
+export const hasClosure = ({ hours }) => hours?.reason === 'closure';
 
 /** @param {Api.Answer} answer */
 export function reasonOf(answer) {

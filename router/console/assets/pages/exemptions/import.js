@@ -1,5 +1,6 @@
 // Importing customers and consents from a file. The router reads the file.
 
+import { diagnosticOf, is } from '../../advice.js';
 import { call } from '../../api.js';
 import { recordedName } from '../../session.js';
 import { card, field, hint, link, moreOptions, nameField, select } from '../../ui.js';
@@ -27,12 +28,8 @@ const MEANINGS = [
 
 /** The unknown columns that a refusal names. @param {import('../../api.js').Failure} error */
 function unknownColumns({ problem }) {
-  const names = problem.detail?.match(/unknown column (".*"): every row/)?.[1] ?? '';
-  return [...names.matchAll(/"((?:[^"\\]|\\.)*)"/g)].map(([, name]) =>
-    name.replace(/\\u\{(\w+)\}|\\[nrt]|\\(.)/g, (_, hex, plain) =>
-      hex ? String.fromCodePoint(parseInt(hex, 16)) : (plain ?? ' '),
-    ),
-  );
+  const isAboutColumns = is(diagnosticOf(problem), 'unknown_columns', 'unknown_columns_without_brand');
+  return isAboutColumns ? /** @type {string[]} */ (problem.params?.columns) : [];
 }
 
 /** @param {Fields} fields @param {string[]} unknown the columns that have a dropdown @returns {Query} */

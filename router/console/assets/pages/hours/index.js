@@ -1,12 +1,13 @@
 // Calling hours: the tenant's settings, and closures.
 
+import { explained, is, notesOf } from '../../advice.js';
 import { call } from '../../api.js';
 import { changes } from '../../changes.js';
 import { time } from '../../format.js';
 import { placeName, US_STATES } from '../../places.js';
 import { may } from '../../session.js';
 import { badge, button, card, cardWith, empty, field, html, note, select, shown, table } from '../../ui.js';
-import { sentence, TECHNOLOGIES } from '../../words.js';
+import { TECHNOLOGIES } from '../../words.js';
 import { ownDefaults, patchPolicies, settings } from './settings.js';
 
 /** A time that was typed in the viewer's time zone. @param {string} text */
@@ -99,7 +100,7 @@ export default function hours(page) {
       card(
         'How you call',
         ownDefaults(it)?.technology
-          ? it.notes.map((text) => note(text.includes('wireless') ? '' : 'warn', sentence(text)))
+          ? notesOf(it).map((it) => note(is(it, 'line_types_missing') ? '' : 'warn', explained(it)))
           : note(
               'warn',
               'Until you save how you call, dnc assumes prerecorded sales calls, which need written consent.',

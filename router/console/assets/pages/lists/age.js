@@ -1,6 +1,6 @@
 // How long a list stays current.
 
-import { date, day, DAY_MS, listed, some, time } from '../../format.js';
+import { DAY_MS, date, day, listed, some, time } from '../../format.js';
 import { badge, hint, html } from '../../ui.js';
 import { isLineType } from '../../words.js';
 
@@ -17,8 +17,11 @@ function withExpiration(list) {
 
 /** When the next area codes of a partly expired list expire. Only the finding has that. @param {Api.Finding} [finding] */
 export function nextExpiration(finding) {
-  const [, when, areas] = finding?.message.match(/ expires (.+): numbers in (.+) will be UNKNOWN/) ?? [];
-  return when ? `Next to expire: ${areas}, starting ${when}.` : '';
+  const { days_left: days, areas = [] } = /** @type {{ days_left: number, areas?: string[] }} */ (
+    finding?.params ?? {}
+  );
+  const when = days ? `in ${some(days, 'day')}` : 'at the end of today (UTC)';
+  return areas.length ? `Next to expire: ${listed(areas)}, starting ${when}.` : '';
 }
 
 /** @param {Api.ListCoverage} coverage @param {Api.Finding[]} findings */

@@ -1,5 +1,6 @@
 // Uploading list files. Only what a preview has shown is loaded, with the same files and settings.
 
+import { explained, is, notesOf, rowProblem } from '../../advice.js';
 import { call, Failure } from '../../api.js';
 import { confirmed } from '../../changes.js';
 import { areOthers, dropZone, save } from '../../files.js';
@@ -33,9 +34,8 @@ const FEDERAL_DAYS = 31;
 
 const TAKES_ADDITIONS = ['litigation', 'partner', 'wireless'];
 
-/** Such a file lacks more than its last line. `bad_lines` has only the first few rows. @param {Api.Import} found */
-const isTruncated = ({ bad_lines: lines, rejects = '' }) =>
-  [rejects, ...lines.map((it) => it.error)].some((it) => it.includes('the last line may be truncated'));
+/** Such a file lacks more than its last line. @param {Api.Import} found */
+const isTruncated = (found) => notesOf(found).some((it) => is(it, 'last_line_truncated'));
 
 /** @param {string} type @param {string} message the router's, which names the file */
 const incomplete = (type, message = '') =>
@@ -48,15 +48,13 @@ const incomplete = (type, message = '') =>
   );
 
 /** @param {Failure | undefined} error */
-const isRejectedAsTruncated = (error) => Boolean(error?.problem.detail?.includes('the file is truncated'));
+const isRejectedAsTruncated = (error) => is({ code: error?.problem.reason }, 'file_truncated');
 
-const WARNING = 'WARNING:';
+/** A note without a code is from an older router, and could be that warning. @param {Diagnostic} it */
+const mayBeIncomplete = (it) => is(it, 'list_may_be_incomplete', 'unspecified');
 
-/** @param {string} text */
-const isWarning = (text) => text.startsWith(WARNING) || text.includes('no final line ending');
-
-/** @param {Api.Import} found */
-const warnings = ({ notes }) => notes.filter(isWarning).map((it) => sentence(it.replace(WARNING, '')));
+/** @param {Diagnostic} it */
+const isWarning = (it) => mayBeIncomplete(it) || is(it, 'no_final_line_ending', 'list_unchanged', 'additions_not_kept');
 
 /** @param {Load} load @param {Query} more @param {RequestOptions} options */
 function send({ files, query }, more, options = {}) {
@@ -103,20 +101,24 @@ function findings(found, type) {
         )
       : '',
     doubt && note('warn', doubt),
-    warnings(found).map((it) => note('warn', it)),
+    notesOf(found)
+      .filter(isWarning)
+      .map((it) => note('warn', explained(it))),
     found.objections.map((it) => note('warn', `${sentence(it.message)} ${sentence(it.remedy)}`)),
     found.areas.length > 5 ? folded(`Changes in ${found.areas.length} area codes`, areas) : areas,
     table('Invalid rows', found.bad_lines, {
       File: (it) => it.file,
       Line: (it) => it.line,
-      Problem: (it) => sentence(it.error),
+      Problem: rowProblem,
     }),
     rejects ? row(button('Download invalid rows', () => save('failed-lines.csv', rejects))) : '',
     leftOut ? hint(`The download omits ${some(leftOut, 'row')}.`) : '',
     folded(
       'How the files were read',
       found.files.slice(0, 10).map((it) => hint(`${it.name}: ${it.read_as}`)),
-      found.notes.filter((it) => !isWarning(it)).map((it) => hint(sentence(it))),
+      notesOf(found)
+        .filter((it) => !isWarning(it))
+        .map((it) => hint(explained(it))),
     ),
   ];
 }
@@ -159,7 +161,9 @@ export default function load(page, list, changed) {
     return [
       html`<b>The ${listName(list)} is active:</b> ${count(it.added)} added, ${count(it.dropped)} removed. `,
       link('Look up a number', '#/lookup'),
-      it.notes.filter((text) => !text.includes('UNKNOWN until registry')).map((text) => hint(sentence(text))),
+      notesOf(it)
+        .filter((it) => !is(it, 'coverage_gap', 'federal_coverage_gap'))
+        .map((it) => hint(explained(it))),
     ];
   });
 
@@ -170,7 +174,7 @@ export default function load(page, list, changed) {
   async function go({ load, found }) {
     const skipped =
       found.failed && `${some(found.failed, 'invalid row')} will be skipped, and will not be on the list.`;
-    const gaps = warnings(found).filter((it) => it.includes('may be incomplete'));
+    const gaps = notesOf(found).filter(mayBeIncomplete).map(explained);
     const doubt = [implausibility(found, list.type), ...gaps].filter(Boolean).join(' ');
     const text = [doubt, skipped].filter(Boolean).join(' ');
     const title = doubt ? 'This file may be incomplete' : 'Skip the invalid rows?';

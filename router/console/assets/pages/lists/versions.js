@@ -1,5 +1,6 @@
 // The versions and the load history of a list, and changes to the list as a whole.
 
+import { explained, notesOf } from '../../advice.js';
 import { call } from '../../api.js';
 import { changes } from '../../changes.js';
 import { count, date, listed, some, time } from '../../format.js';
@@ -59,7 +60,7 @@ export default function versions(page, list, changed) {
   );
   const change = changes(page, changed);
   const activated = (/** @type {Api.Activated} */ it) =>
-    [`Version ${it.version} of the ${name} is now active.`, ...(it.notes ?? []).map(sentence)].join(' ');
+    [`Version ${it.version} of the ${name} is now active.`, ...notesOf(it).map(explained)].join(' ');
 
   /** @param {number} from */
   function rollBack(from) {

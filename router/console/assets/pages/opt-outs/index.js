@@ -1,5 +1,6 @@
 // The internal DNC list: search, add, remove and export.
 
+import { explained, notesOf } from '../../advice.js';
 import { call } from '../../api.js';
 import { changes } from '../../changes.js';
 import { download } from '../../files.js';
@@ -70,7 +71,10 @@ export default function optOuts(page) {
         };
         const added = await call('POST /api/v1/dnc/suppression', { json, idempotent: true });
         const ended = added.exemptions_ended ? ' Its exemptions have ended.' : '';
-        return [`${phone(added.phone_number)} is now on your internal DNC list.${ended}`, added.notes?.map(hint)];
+        return [
+          `${phone(added.phone_number)} is now on your internal DNC list.${ended}`,
+          notesOf(added).map((it) => hint(explained(it))),
+        ];
       },
     );
 

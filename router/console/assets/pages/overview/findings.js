@@ -1,11 +1,12 @@
 // The router's findings, each with the page that fixes it instead of a shell command.
 
+import { is } from '../../advice.js';
 import { listed, some, time } from '../../format.js';
 import { icon } from '../../icons.js';
 import { placeName, statesWithoutList } from '../../places.js';
 import { may, session } from '../../session.js';
 import { hint, html, link } from '../../ui.js';
-import { isUnconfirmedRestore, listName, sentence } from '../../words.js';
+import { listName, sentence } from '../../words.js';
 import { areaCodes, expiredPart, nextExpiration } from '../lists/age.js';
 
 /** @type {Record<string, [Tone, Icon]>} */
@@ -91,7 +92,7 @@ function describe(finding, list) {
       'A closure does not stop your dialer',
       'Agents are warned, but calls outside calling hours are not set to be blocked.',
     ];
-  if (isUnconfirmedRestore(message))
+  if (is(finding, 'restore_unconfirmed'))
     return [
       'A restore is not confirmed yet',
       'Numbers are blocked until the changes since the backup are re-entered and confirmed.',
@@ -119,7 +120,7 @@ export function findings(all, lists) {
       it,
       lists.find(({ registry }) => isAboutList(it) && registry === it.subject),
     );
-    const topic = isUnconfirmedRestore(it.message) ? 'backup' : it.code;
+    const topic = is(it, 'restore_unconfirmed') ? 'backup' : it.code;
     const [, text = '', path = ''] = FIXES.find(([pattern]) => pattern.test(topic)) ?? [];
     const mayFix = path !== '#/lists' || (may('dnc:write') && (may('cluster-wide') || it.code.startsWith('rollout_')));
     const action =

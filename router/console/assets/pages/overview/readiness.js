@@ -35,7 +35,7 @@ function closedText(closed) {
   const opens = closed.flatMap(({ hours }) => hours.next_allowed ?? []).sort()[0];
   const rule = closed.length === 1 && closed[0].hours.rule;
   const where = listed(closed.map((it) => placeName(it.region)));
-  return html`<p>${rule && rule.startsWith(closed[0].region) ? ruleText(rule) : `Calling hours are closed in ${where}.`}
+  return html`<p>${rule && closed[0].hours.rule_place === closed[0].region ? ruleText(rule) : `Calling hours are closed in ${where}.`}
     ${opens ? [closed.length > 1 ? 'The first of them opens ' : 'Calling hours open ', time(opens), '.'] : ''}</p>`;
 }
 

@@ -1,9 +1,10 @@
 // The receipt of a scrub, in a call center's words.
 
+import { is } from '../../advice.js';
 import { call } from '../../api.js';
 import { count, some, time } from '../../format.js';
 import { hint, html, link, note, table, tiles } from '../../ui.js';
-import { reasonText, sentence } from '../../words.js';
+import { FAULTS, listName, reasonText, sentence } from '../../words.js';
 
 /** Whether these calls may need consent that a scrub does not filter for. @param {Fields} fields @param {AbortSignal} signal */
 export async function skipsConsent({ campaign, technology }, signal) {
@@ -14,12 +15,20 @@ export async function skipsConsent({ campaign, technology }, signal) {
   return consent !== 'enforce' && (!isManual || coversManual);
 }
 
-/** A link to the page that fixes the main cause of UNKNOWN. @param {string} advice */
-function remedy(advice) {
-  if (advice.startsWith('the consent')) return link('Go to Exemptions', '#/exemptions');
-  if (advice.startsWith('the cluster was restored')) return link('Go to Backups', '#/backups');
-  if (advice.startsWith('a shard')) return link('See what needs attention', '#/');
-  return link('Go to DNC lists', '#/lists');
+/** The main cause of UNKNOWN, and the page that fixes it. @param {Diagnostic} cause */
+function remedy(cause) {
+  const text = sentence(cause.message);
+  if (is(cause, 'no_consent'))
+    return [
+      text,
+      " Import your consents, or name the calls' brand or technology. ",
+      link('Go to Exemptions', '#/exemptions'),
+    ];
+  if (is(cause, 'restore_unconfirmed')) return [text, ' ', link('Go to Backups', '#/backups')];
+  if (!is(cause, 'list_missing')) return [text, ' ', link('See what needs attention', '#/')];
+  const { registry, fault } = /** @type {Record<string, string>} */ (cause.params);
+  const isPlain = registry && fault in FAULTS;
+  return [isPlain ? `The ${listName({ registry })} ${FAULTS[fault]}.` : text, ' ', link('Go to DNC lists', '#/lists')];
 }
 
 /** @param {{ receipt: ScrubReceipt, isUnfiltered: boolean }} result */
@@ -34,7 +43,7 @@ export function summary({ receipt, isUnfiltered }) {
     unknown
       ? note(
           'warn',
-          html`<b>Do not call ${some(unknown, 'number')} that could not be verified (UNKNOWN).</b><p>${sentence(receipt.unknown_advice ?? '')} ${remedy(receipt.unknown_advice ?? '')}</p>`,
+          html`<b>Do not call ${some(unknown, 'number')} that could not be verified (UNKNOWN).</b><p>${remedy(receipt.unknown_cause ?? { message: receipt.unknown_advice ?? '' })}</p>`,
         )
       : '',
     isUnfiltered

@@ -75,10 +75,14 @@ impl AuditApi {
 
 /// An export as a gRPC stream. Its first message says what the file may lack.
 pub fn export_stream(Export { omissions, pieces }: Export) -> Responses<v1::ExportAuditResponse> {
-    let first = futures::stream::iter([Ok(v1::ExportAuditResponse { chunk: Vec::new(), omissions })]);
+    let first = futures::stream::iter([Ok(v1::ExportAuditResponse {
+        chunk: Vec::new(),
+        omissions: dnc_diagnostic::messages(&omissions),
+        diagnostics: omissions,
+    })]);
     first
         .chain(
-            pieces.map_ok(|chunk| v1::ExportAuditResponse { chunk, omissions: Vec::new() }).map_err(|why| status(&why)),
+            pieces.map_ok(|chunk| v1::ExportAuditResponse { chunk, ..Default::default() }).map_err(|why| status(&why)),
         )
         .boxed()
 }

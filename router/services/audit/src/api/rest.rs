@@ -144,6 +144,6 @@ async fn export(
 
 /// A file, with what it may lack in a header.
 pub fn download(Export { omissions, pieces }: Export, format: Format) -> Response {
-    let omissions = (!omissions.is_empty()).then(|| [(OMISSIONS, omissions.join("; "))]);
+    let omissions = (!omissions.is_empty()).then(|| [(OMISSIONS, dnc_diagnostic::messages(&omissions).join("; "))]);
     ([(CONTENT_TYPE, format.media_type())], omissions, HttpBody::from_stream(pieces)).into_response()
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proof::entry::{Gap, Kind};
 use jiff::civil::Date;
 
@@ -36,25 +37,43 @@ impl Omissions {
         }
     }
 
+    /// The same as [`Self::notes`], followed by the details of the first 10 gaps.
+    pub fn notes_with_gaps(&self) -> Vec<Diagnostic> {
+        let gaps = self.gaps.iter().take(10).map(|gap| reason!("audit_gap").message(gap.to_string()));
+        self.notes().into_iter().chain(gaps).collect()
+    }
+
     /// One note for each kind of omission.
-    pub fn notes(&self) -> Vec<String> {
+    pub fn notes(&self) -> Vec<Diagnostic> {
         let mut notes = Vec::new();
         if self.behind {
-            notes.push("some records are not archived yet and are not included; see `dnc audit status`".into());
+            notes.push(
+                reason!("archive_behind")
+                    .message("some records are not archived yet and are not included; see `dnc audit status`"),
+            );
         }
         if let (Some((first, _)), Some((last, _))) = (self.expired.first(), self.expired.last()) {
             let days = if first == last { format!("of {first}") } else { format!("from {first} to {last}") };
-            notes.push(format!("some records {days} were deleted at the end of their retention period"));
+            notes.push(
+                reason!("records_expired", first_date = first.to_string(), last_date = last.to_string())
+                    .message(format!("some records {days} were deleted at the end of their retention period")),
+            );
         }
         // Without counts, so that the pages of one search give the same notes.
         if self.erased_records > 0 {
-            notes.push("some records in the range were erased on request, and the log does not say whose".into());
+            notes.push(
+                reason!("records_erased")
+                    .message("some records in the range were erased on request, and the log does not say whose"),
+            );
         }
         if !self.gaps.is_empty() {
-            notes.push("the log has a gap in the range, so records may be missing".into());
+            notes.push(reason!("audit_gap").message("the log has a gap in the range, so records may be missing"));
         }
         if self.recording_off {
-            notes.push("recording was off for a part of the range, so checked calls may appear as unchecked".into());
+            notes.push(
+                reason!("recording_off")
+                    .message("recording was off for a part of the range, so checked calls may appear as unchecked"),
+            );
         }
         notes
     }

@@ -6,6 +6,7 @@ use std::str::FromStr;
 
 use dnc_cluster::shares::Account;
 use dnc_core::failure::Invalid;
+use dnc_diagnostic::Diagnostic;
 use dnc_files::spreadsheet::harmless;
 use dnc_proto::v1;
 use futures::StreamExt;
@@ -59,7 +60,7 @@ const COLUMNS: [(&str, Column); 18] = [
 /// A file on its way to a client.
 pub struct Export {
     /// One note for each reason that it may lack records.
-    pub omissions: Vec<String>,
+    pub omissions: Vec<Diagnostic>,
     /// Its bytes. It is complete only if they end without an error.
     pub pieces: BoxStream<'static, Result<Vec<u8>, Error>>,
 }

@@ -2,8 +2,8 @@
 
 use dnc_api::grpc::{Responses, with_progress};
 use dnc_api::{Call, Result};
+use dnc_diagnostic::reason;
 use dnc_proto::v1;
-use futures::StreamExt;
 
 use crate::BackupApi;
 
@@ -31,10 +31,14 @@ impl BackupApi {
 
     pub(crate) async fn get_backup_status(&self, _: &Call, _: v1::GetBackupStatusRequest) -> Result<v1::BackupStatus> {
         let status = self.backups.status();
+        let log = status.log_problem.map(|why| reason!("change_log_failing").message(why));
+        let problems: Vec<_> =
+            log.into_iter().chain(status.backup_problem.map(|why| reason!("backup_failing").message(why))).collect();
         Ok(v1::BackupStatus {
             location: self.location.clone(),
             recovery_point: status.recovery_point_ms.map(dnc_clock::time).unwrap_or_default(),
-            problems: [status.log_problem, status.backup_problem].into_iter().flatten().collect(),
+            problems: dnc_diagnostic::messages(&problems),
+            diagnostics: problems,
         })
     }
 

@@ -6,6 +6,7 @@ use dnc_core::changes::{ChangeKind, EntryChange};
 use dnc_core::ids::{RegistryId, RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::record::Record;
+use dnc_diagnostic::{Diagnostic, reason};
 use futures::{Stream, StreamExt, TryStreamExt};
 
 use super::coverage::{Span, complete_through};
@@ -61,7 +62,7 @@ pub struct Replay {
     /// The time of the last change that is not applied.
     pub later_ms: Option<u64>,
     /// What is wrong with the log.
-    pub notes: Vec<String>,
+    pub notes: Vec<Diagnostic>,
 }
 
 /// The state from which a backup can be continued, unless it is from before feature level 5.
@@ -165,18 +166,20 @@ impl Replay {
         let reached_ms = start.map_or(backup.began_ms(), |start| complete_through(&start, &spans));
         replay.first_damaged = damaged.first().cloned();
         if let Some(first) = damaged.first() {
-            replay.notes.push(format!(
+            replay.notes.push(reason!("change_log_corrupt", count = damaged.len(), file = first).message(format!(
                 "{} of the change log's files cannot be read, starting with {first}; their changes and erasures are missing",
                 damaged.len()
-            ));
+            )));
         } else if target != Target::Backup && spans.iter().any(|span| span.to.through_ms > reached_ms) {
-            replay
-                .notes
-                .push("the change log has a gap; the changes after it were restored, but some are missing".into());
+            replay.notes.push(
+                reason!("change_log_gap")
+                    .message("the change log has a gap; the changes after it were restored, but some are missing"),
+            );
         } else if target != Target::Backup && spans.is_empty() {
-            replay
-                .notes
-                .push("the location has no change log for this cluster, so only the backup was restored".into());
+            replay.notes.push(
+                reason!("change_log_missing")
+                    .message("the location has no change log for this cluster, so only the backup was restored"),
+            );
         }
         let wanted_ms = match target {
             _ if replay.later_ms.is_none() => u64::MAX,

@@ -7,7 +7,7 @@ use dnc_audit::Export;
 use dnc_core::ids::TenantId;
 use dnc_proto::v1;
 use dnc_reports::{Period, ReportScope};
-use futures::{StreamExt, TryFutureExt, TryStreamExt};
+use futures::TryFutureExt;
 
 use crate::{CallLog, Compliance, ComplianceApi};
 
@@ -114,15 +114,7 @@ pub async fn record_calls(
         dry_run: header.dry_run,
         max_reject_bytes: 1 << 20,
     };
-    let result = log
+    Ok(log
         .import(|calls| compliance.report_calls(tenant, calls, call.settings.write_deadline).err_into::<crate::Error>())
-        .await;
-    Ok(result.map_err(|error| match error {
-        crate::Error::File(why) => crate::Error::File(
-            why.replace("--time-zone ", "time_zone=")
-                .replace("--column", "the parameter column")
-                .replace("--set", "the parameter set"),
-        ),
-        other => other,
-    })?)
+        .await?)
 }

@@ -2,6 +2,7 @@
 
 use dnc_core::failure::MAX_ID_BYTES;
 use dnc_core::policy::{Address, CallProfile};
+use dnc_diagnostic::{Diagnostic, reason};
 use dnc_files::{ColumnMapping, plain_name};
 use dnc_proto::v1::MadeCall;
 
@@ -74,7 +75,7 @@ fn letters(name: &str) -> String {
 
 impl Columns {
     /// The columns of a file with this first row.
-    pub fn of(first: &[String], mappings: &[ColumnMapping]) -> Result<Columns, String> {
+    pub fn of(first: &[String], mappings: &[ColumnMapping]) -> Result<Columns, Diagnostic> {
         let has_header = first.iter().all(|cell| cell.bytes().filter(u8::is_ascii_digit).count() < 7);
         let numbered = || (1..=first.len()).map(|position| format!("column {position}")).collect();
         let names = if has_header { first.to_vec() } else { numbered() };
@@ -82,9 +83,13 @@ impl Columns {
         for ColumnMapping { field, column } in mappings {
             let by_name = columns.names.iter().position(|name| plain_name(name) == plain_name(column));
             let by_position = || column.parse::<usize>().ok()?.checked_sub(1).filter(|at| *at < first.len());
-            let at =
-                by_name.or_else(by_position).ok_or_else(|| format!("--column: the file has no column {column:?}"))?;
-            columns.fields[at] = Some(field_named(field).map_err(|why| format!("--column: {why}"))?);
+            let at = by_name.or_else(by_position).ok_or_else(|| {
+                reason!("invalid_column_mapping").message(format!("the file has no column {column:?}"))
+            })?;
+            columns.fields[at] =
+                Some(field_named(field).map_err(|why| {
+                    reason!("invalid_column_mapping").message(format!("invalid column mapping: {why}"))
+                })?);
         }
         if has_header {
             for (field, known) in NAMES {
@@ -103,9 +108,8 @@ impl Columns {
                 } else {
                     "it has no header".into()
                 };
-                return Err(format!(
-                    "cannot tell which column has {what} ({found}); pass --column {field}=NAME or a position"
-                ));
+                return Err(reason!("column_missing", field)
+                    .message(format!("cannot tell which column has {what} ({found}); select it by name or position")));
             }
         }
         Ok(columns)
@@ -142,12 +146,15 @@ impl Columns {
 }
 
 /// Sets a field that every row of a file has, from `FIELD=VALUE`.
-pub fn set_default(call: &mut MadeCall, setting: &str) -> Result<(), String> {
-    let (field, value) = setting.split_once('=').ok_or("--set: must be FIELD=VALUE, such as telemarketer=Acme")?;
-    let field = field_named(field).map_err(|why| format!("--set: {why}"))?;
+pub fn set_default(call: &mut MadeCall, setting: &str) -> Result<(), Diagnostic> {
+    let (field, value) = setting.split_once('=').ok_or(
+        reason!("invalid_default_value").message("a default value must be FIELD=VALUE, such as telemarketer=Acme"),
+    )?;
+    let field = field_named(field)
+        .map_err(|why| reason!("invalid_default_value").message(format!("invalid default value: {why}")))?;
     let is_own = ["phone_number", "called_at", "date", "call_id", "direction", "ignore"].contains(&field);
     if is_own || !set(call, field, value.trim()) {
-        Err(format!("--set: {field} cannot have this value"))
+        Err(reason!("invalid_default_value", field).message(format!("{field} cannot have this value")))
     } else {
         Ok(())
     }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::io::{Read, Seek};
 
 use dnc_audit::filter;
+use dnc_diagnostic::{Diagnose, Diagnostic, reason};
 use dnc_files::{
     Cells, ColumnMapping, Dates, ListFileError, Options, RejectTable, phone_number, table_with_local_times,
 };
@@ -81,19 +82,23 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
         }
         let mut result = reading.await.map_err(|why| Error::Audit(why.into()))??;
         result.applied = sum.recorded;
-        result
-            .notes
-            .extend((sum.listed > 0).then(|| format!("calls to a number that was LISTED at the time: {}", sum.listed)));
+        result.diagnostics.extend((sum.listed > 0).then(|| {
+            reason!("calls_to_listed_numbers", count = sum.listed)
+                .message(format!("calls to a number that was LISTED at the time: {}", sum.listed))
+        }));
         for (cause, count) in sum.undetermined {
             let why = Doubt::parse(&cause).map_or(cause.as_str(), |doubt| doubt.explanation());
-            result.notes.push(format!("calls that cannot be determined, because {why}: {count}"));
+            result.diagnostics.push(
+                reason!("calls_undetermined", count, doubt = cause)
+                    .message(format!("calls that cannot be determined, because {why}: {count}")),
+            );
         }
-        Ok(result)
+        Ok(UploadResult { notes: dnc_diagnostic::messages(&result.diagnostics), ..result })
     }
 
     fn read(mut self, batches: &mpsc::Sender<Vec<MadeCall>>) -> Result<UploadResult, Error> {
         let (mut reader, notes) = self.layout()?;
-        let mut result = UploadResult { notes, ..UploadResult::default() };
+        let mut result = UploadResult { diagnostics: notes, ..UploadResult::default() };
         let (mut rejects, mut batch, mut is_header) =
             (RejectTable::new(self.max_reject_bytes), Vec::new(), reader.columns.has_header);
         let dry_run = self.dry_run;
@@ -111,7 +116,11 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
                     let (cells, names) = (cells.unwrap_or_default(), reader.columns.names.iter().enumerate());
                     let cells = names.map(|(at, name)| (name.as_str(), cells.get(at).map_or("", String::as_str)));
                     rejects.add(cells, &format!("line {line}: {error}"));
-                    result.lines.extend((result.lines.len() < NAMED).then_some(UploadLine { line, error }));
+                    result.lines.extend((result.lines.len() < NAMED).then_some(UploadLine {
+                        line,
+                        error,
+                        reason: reason!("invalid_row").code,
+                    }));
                 }
             }
             if batch.len() == BATCH {
@@ -119,10 +128,10 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
             }
         })?;
         send(batch);
-        result.notes.extend(reader.notes());
-        result.notes.extend(
+        result.diagnostics.extend(reader.notes());
+        result.diagnostics.extend(
             (rejects.is_truncated && self.max_reject_bytes > 0)
-                .then(|| "only the first rejected rows are returned".to_owned()),
+                .then(|| reason!("rejects_truncated").message("only the first rejected rows are returned")),
         );
         let column = |(name, field): (String, Option<&str>)| UploadColumn {
             name,
@@ -137,14 +146,14 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
     }
 
     /// The first pass: finds the columns, and how dates are written. A file that is damaged fails here, before anything is recorded.
-    fn layout(&mut self) -> Result<(RowReader, Vec<String>), Error> {
+    fn layout(&mut self) -> Result<(RowReader, Vec<Diagnostic>), Error> {
         let zone = Some(&self.time_zone).filter(|name| !name.is_empty());
         let zone: Option<TimeZone> = zone.map(|name| filter::time_zone("time_zone", name)).transpose()?;
         let mut usual = MadeCall::default();
         self.defaults.iter().try_for_each(|setting| columns::set_default(&mut usual, setting)).map_err(Error::File)?;
         let (mappings, mut columns, mut samples) = (self.mappings.clone(), None, BTreeMap::new());
         let mut notes = self.rows(&mut |_, cells| {
-            let first = || cells.as_ref().map_err(ToString::to_string).and_then(|first| Columns::of(first, &mappings));
+            let first = || cells.as_ref().map_err(Diagnose::diagnostic).and_then(|first| Columns::of(first, &mappings));
             if let (Ok(columns), Ok(cells)) = (columns.get_or_insert_with(first), &cells)
                 && samples.len() < MAX_DATES
             {
@@ -155,14 +164,15 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
                 samples.entry(date).or_insert(time);
             }
         })?;
-        let columns = columns.unwrap_or_else(|| Err("the file is empty".into())).map_err(Error::File)?;
+        let columns =
+            columns.unwrap_or_else(|| Err(reason!("file_empty").message("the file is empty"))).map_err(Error::File)?;
         let mut times = Times { dates: Dates::of(samples.values().map(String::as_bytes)), zone };
         let fails = |times: &Times, why| samples.values().any(|text| times.read(text) == Err(why));
         if self.reading.default_country == 1 && fails(&times, BadTime::DayOrMonth) && times.dates.prefer_month_first() {
-            notes.push("dates are read with the month first, as in the US".into());
+            notes.push(reason!("month_first").message("dates are read with the month first, as in the US"));
         }
         if fails(&times, BadTime::NoZone) {
-            return Err(Error::File(BadTime::NoZone.to_string()));
+            return Err(Error::File(reason!("time_zone_missing").message(BadTime::NoZone.to_string())));
         }
         let (reading, now_ms, unread) = (self.reading.clone(), dnc_clock::now_ms(), BTreeMap::new());
         Ok((
@@ -171,12 +181,18 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
         ))
     }
 
-    fn rows(&mut self, each: &mut dyn FnMut(u64, Cells)) -> Result<Vec<String>, Error> {
-        self.content.rewind().map_err(|_| Error::File("a call log is read twice, so it cannot be a pipe".into()))?;
-        table_with_local_times(&self.name, &mut self.content, &self.reading, each).map_err(|why| match why {
-            ListFileError::Read { file, source } => Error::File(format!("cannot read {file}: {source}")),
-            why => Error::File(why.to_string()),
-        })
+    fn rows(&mut self, each: &mut dyn FnMut(u64, Cells)) -> Result<Vec<Diagnostic>, Error> {
+        self.content.rewind().map_err(|_| {
+            Error::File(reason!("file_unreadable").message("a call log is read twice, so it cannot be a pipe"))
+        })?;
+        table_with_local_times(&self.name, &mut self.content, &self.reading, each)
+            .map(dnc_files::reading_notes)
+            .map_err(|why| match why {
+                ListFileError::Read { file, source } => {
+                    Error::File(reason!("file_unreadable", file).message(format!("cannot read {file}: {source}")))
+                }
+                why => Error::File(why.diagnostic()),
+            })
     }
 }
 
@@ -204,23 +220,34 @@ impl RowReader {
         Ok(Some(call))
     }
 
-    fn notes(&self) -> Vec<String> {
+    fn notes(&self) -> Vec<Diagnostic> {
         let counts = [
-            (self.inbound, "inbound and internal calls skipped".to_owned()),
+            (
+                self.inbound,
+                reason!("calls_skipped", count = self.inbound).message("inbound and internal calls skipped"),
+            ),
             (
                 self.repeated_times,
-                "times in the hour that repeats when clocks are set back, read as the first".to_owned(),
+                reason!("ambiguous_times", count = self.repeated_times)
+                    .message("times in the hour that repeats when clocks are set back, read as the first"),
             ),
         ];
         let unread = self.unread.iter().map(|(field, count)| {
-            (*count, format!("{field} values that are too long or not understood, so shortened or omitted"))
+            (
+                *count,
+                reason!("values_shortened", count, field)
+                    .message(format!("{field} values that are too long or not understood, so shortened or omitted")),
+            )
         });
-        let span = self.span.map(|(first, last)| format!("the calls are from {first} to {last}"));
+        let span = self.span.map(|(first, last)| {
+            reason!("call_period", first = first.to_string(), last = last.to_string())
+                .message(format!("the calls are from {first} to {last}"))
+        });
         counts
             .into_iter()
             .chain(unread)
             .filter(|(count, _)| *count > 0)
-            .map(|(count, what)| format!("{what}: {count}"))
+            .map(|(count, what)| what.reason().message(format!("{what}: {count}")))
             .chain(span)
             .collect()
     }

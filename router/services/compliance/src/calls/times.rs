@@ -20,7 +20,7 @@ const ZONES: [(&str, i8); 9] = [
 /// Why a text is not the time of a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadTime {
-    #[error("the file has local times; pass the dialer's time zone, such as --time-zone America/Chicago")]
+    #[error("the file has local times; specify the dialer's time zone")]
     NoZone,
     #[error("ambiguous day and month: use YYYY-MM-DD")]
     DayOrMonth,

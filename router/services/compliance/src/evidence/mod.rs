@@ -19,6 +19,7 @@ use dnc_core::ids::{ShardId, TenantId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::past::{NumberPast, PastQuery};
 use dnc_core::release::TENANT_ISOLATION;
+use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proof::entry::Kind;
 use dnc_proof::proof::Proof;
 use dnc_proto::v1;
@@ -53,7 +54,7 @@ struct Dossier {
     records: BTreeMap<RecordId, v1::AuditRecord>,
     /// What the cluster has now, which includes entries from before the log.
     stored: NumberPast,
-    omissions: Vec<String>,
+    omissions: Vec<Diagnostic>,
     checkpoint: String,
 }
 
@@ -118,11 +119,13 @@ impl Compliance {
             events.into_iter().for_each(|event| _ = matcher.take(event));
             matcher.finish();
             let findings: Vec<Finding> = matcher.findings().filter(|finding| times.contains(&finding.at_ms)).collect();
-            let mut notes = omissions.notes();
-            notes.extend(omissions.gaps.iter().take(10).map(ToString::to_string));
+            let mut notes = omissions.notes_with_gaps();
             notes.extend(select(&mut records, &findings, &times)?);
             let stored = self.stored(tenant, number).await.unwrap_or_else(|| {
-                notes.push("opt-outs and exemptions from before the audit log could not be read".into());
+                notes.push(
+                    reason!("earlier_entries_unavailable")
+                        .message("opt-outs and exemptions from before the audit log could not be read"),
+                );
                 NumberPast::default()
             });
             let (checkpoint, missing_witnesses) = self.audit.archiver()?.cosigned(&log).await;
@@ -144,7 +147,8 @@ impl Compliance {
                 violations,
                 undetermined,
                 proof_has_other_numbers: dossier.has_other_numbers(),
-                omissions: dossier.omissions,
+                omissions: dnc_diagnostic::messages(&dossier.omissions),
+                diagnostics: dossier.omissions,
                 missing_witnesses,
             })
         };
@@ -164,7 +168,7 @@ fn select(
     records: &mut BTreeMap<RecordId, v1::AuditRecord>,
     findings: &[Finding],
     times: &RangeInclusive<u64>,
-) -> Result<Option<String>, Error> {
+) -> Result<Option<Diagnostic>, Error> {
     let needed: BTreeSet<RecordId> = findings.iter().flat_map(|it| [Some(it.record), it.check]).flatten().collect();
     let is_needed =
         |id: &RecordId, record: &v1::AuditRecord| needed.contains(id) || RELEVANT.contains(&record.event.as_str());
@@ -180,8 +184,10 @@ fn select(
         (room, left_out) = (room - usize::from(fits), left_out + usize::from(is_other_check && !fits));
         fits
     });
-    Ok((left_out > 0)
-        .then(|| format!("{left_out} later checks that no call relied on are not shown; request a shorter range")))
+    Ok((left_out > 0).then(|| {
+        reason!("checks_omitted", count = left_out)
+            .message(format!("{left_out} later checks that no call relied on are not shown; request a shorter range"))
+    }))
 }
 
 fn time_of(record: &v1::AuditRecord) -> u64 {

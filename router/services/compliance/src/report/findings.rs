@@ -63,7 +63,10 @@ impl Selection {
             (false, false) => Ok(Self::Violations),
             (true, false) => Ok(Self::Undetermined),
             (false, true) => Ok(Self::PolicyWarnings),
-            (true, true) => Err(Invalid::new("policy_warnings", "cannot be combined with undetermined")),
+            (true, true) => {
+                Err(Invalid::new("policy_warnings", "cannot be combined with undetermined")
+                    .with_code("conflicting_fields"))
+            }
         }
     }
 }

@@ -87,9 +87,9 @@ impl Compliance {
             }
         }
         evaluation.omissions.merge(walk.omissions());
-        let mut omissions = evaluation.omissions.notes();
         // The records that were read reach beyond the period, and so can their gaps.
-        omissions.extend(evaluation.omissions.gaps.iter().take(10).map(ToString::to_string));
+        let diagnostics = evaluation.omissions.notes_with_gaps();
+        let omissions = dnc_diagnostic::messages(&diagnostics);
         let (tally, first_violations) =
             evaluation.first(violations::PAGE as usize, Default::default(), Selection::Violations).await?;
         let (safety, report) = (tally.safety, tally.finish());
@@ -101,6 +101,7 @@ impl Compliance {
             generated_at: dnc_clock::time(dnc_clock::now_ms() / 1_000 * 1_000),
             note: omissions.join("; "),
             omissions,
+            diagnostics,
             ..report
         })
     }

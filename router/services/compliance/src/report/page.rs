@@ -54,9 +54,9 @@ pub fn summary(audit: &v1::AuditReport) -> Vec<String> {
             .map(|name| thousands(audit.policy_warnings.get(name).copied().unwrap_or(0)));
     let policies = (!audit.policy_warnings.is_empty()).then(|| {
         format!(
-            "Calls outside the calling hours: {late}, and possibly {maybe_late} more. Calls without the needed consent: {unwanted}, and \
-             possibly {maybe_unwanted} more. \"Possibly\" means that the place, the line type or the kind of call is not known. \
-             To list them: dnc calls violations --policy-warnings"
+            "Calls outside the calling hours: {late}, and possibly {maybe_late} more. Calls without the needed \
+             consent: {unwanted}, and possibly {maybe_unwanted} more. \"Possibly\" means that the place, the line \
+             type or the kind of call is not known. They can be listed as policy warnings."
         )
     });
     [calls, harbor].into_iter().chain(policies).chain(amended).chain(omissions).collect()

@@ -104,7 +104,8 @@ impl Compliance {
             Ok(v1::ListViolationsResponse {
                 violations: found.into_iter().map(|it| it.shown(selection)).collect(),
                 cursor: next.map(|(at_ms, record)| format!("{at_ms}_{record}")).unwrap_or_default(),
-                omissions,
+                omissions: dnc_diagnostic::messages(&omissions),
+                diagnostics: omissions,
             })
         };
         self.audit.bounded(self.audit.slot(Account::Tenant(tenant))?, LONG, work).await

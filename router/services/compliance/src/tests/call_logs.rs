@@ -77,8 +77,8 @@ async fn bad_rows_are_returned_inbound_calls_are_skipped_and_the_rest_is_recorde
 async fn a_log_with_local_times_and_no_zone_or_without_a_called_number_is_rejected() {
     let day = last_sunday(1, 3);
     for (text, hint) in [
-        (format!("to,time\n2015550100,{day} 10:00\n"), "--time-zone"),
-        (format!("a,b,time\n2015550100,3125550100,{day}T10:00:00Z\n"), "--column phone_number="),
+        (format!("to,time\n2015550100,{day} 10:00\n"), "time zone"),
+        (format!("a,b,time\n2015550100,3125550100,{day}T10:00:00Z\n"), "which column has the called number"),
     ] {
         let error = import(text, "").await.expect_err("rejected").to_string();
         assert!(error.contains(hint), "{error}");

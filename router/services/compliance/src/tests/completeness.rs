@@ -113,7 +113,7 @@ async fn a_walk_reports_the_expiries_erasures_and_gaps_of_its_scope() {
     assert_eq!((all.expired.len(), all.erased_records, all.notes().len()), (1, 1, 3));
     assert_eq!(omissions(&desk, yesterday).await, Omissions { erased_records: 1, ..Omissions::default() });
     let asked = v1::SearchAuditRequest { filter: Some(of_number(BOB)), ..v1::SearchAuditRequest::default() };
-    assert_eq!(desk.audit.search(READER, asked).await.expect("found").omissions, all.notes());
+    assert_eq!(desk.audit.search(READER, asked).await.expect("found").diagnostics, all.notes());
     all.merge(&all.clone());
     assert_eq!(all.gaps, [gap]);
 }

@@ -85,7 +85,7 @@ impl Webhooks {
             forward_url,
             vicidial: list,
         } = asked;
-        check_name(&name).map_err(|why| Invalid::new("name", why.to_string()))?;
+        check_name(&name).map_err(|why| Invalid::new("name", why.to_string()).with_code("invalid_name"))?;
         let wanted = wanted.unwrap_or_default();
         let id = RequestId(rand::random());
         let direction = if provider.is_empty() {
@@ -257,7 +257,8 @@ impl Webhooks {
     ) -> Result<Option<(Vec<String>, SealedKey)>, Error> {
         let mut valid = BTreeMap::new();
         for (name, value) in headers {
-            let invalid = || Invalid::new("headers", "must be valid HTTP header names and values");
+            let invalid =
+                || Invalid::new("headers", "must be valid HTTP header names and values").with_code("invalid_header");
             let name =
                 HeaderName::try_from(name).ok().filter(|_| HeaderValue::try_from(value).is_ok()).ok_or_else(invalid)?;
             if OWN_HEADERS.contains(&name.as_str()) || name.as_str().starts_with("webhook-") {

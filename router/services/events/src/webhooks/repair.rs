@@ -64,11 +64,15 @@ impl Webhooks {
     /// Gives up events.
     pub async fn skip(&self, tenant: TenantId, request: v1::SkipEventsRequest) -> Result<v1::Webhook, Error> {
         let id = |id: &String| {
-            id.parse::<RequestId>().map(|id| id.to_string()).map_err(|_| Invalid::new("event_ids", "must be event IDs"))
+            id.parse::<RequestId>()
+                .map(|id| id.to_string())
+                .map_err(|_| Invalid::new("event_ids", "must be event IDs").with_code("event_not_found"))
         };
         let ids = request.event_ids.iter().map(id).collect::<Result<Vec<_>, _>>()?;
         if ids.is_empty() != request.all_parked || ids.len() > MAX_SKIPPED / 2 {
-            return Err(Invalid::new("event_ids", "must have 1 to 50 IDs, or none with all_parked").into());
+            return Err(Invalid::new("event_ids", "must have 1 to 50 IDs, or none with all_parked")
+                .with_code("missing_alternative")
+                .into());
         }
         let log = self.log(tenant, &request.name).await?;
         let failed = log.attempts.iter().filter(|attempt| !attempt.problem.is_empty()).map(|attempt| &attempt.event_id);
@@ -78,6 +82,7 @@ impl Webhooks {
                 "event_ids",
                 "must be events that are parked, or that have failed in the delivery log",
             )
+            .with_code("event_not_found")
             .into());
         }
         self.change_options(tenant, request.name, |options| {
@@ -94,7 +99,7 @@ impl Webhooks {
     pub async fn replay(&self, tenant: TenantId, request: v1::ReplayEventsRequest) -> Result<v1::Webhook, Error> {
         let since_ms = suppress::time("since", &request.since)?;
         if since_ms > now_ms() {
-            return Err(Invalid::new("since", "must not be in the future").into());
+            return Err(Invalid::new("since", "must not be in the future").with_code("date_in_future").into());
         }
         outbound(&self.find(tenant, &request.name).await?)?;
         let known = self.cluster.known();

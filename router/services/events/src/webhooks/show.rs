@@ -31,11 +31,6 @@ fn time_unless_zero(ms: u64) -> String {
     if ms == 0 { String::new() } else { time(ms) }
 }
 
-/// Whether no router runs the webhook's delivery, or one has paused it after a day of failures.
-fn is_abandoned(webhook: &v1::Webhook) -> bool {
-    [NO_ROUTER, CANNOT_START, GAVE_UP].iter().any(|start| webhook.problem.starts_with(*start))
-}
-
 impl Status {
     pub fn show(&self, tenant: &str, name: &str, webhook: &Webhook) -> v1::Webhook {
         let shown = match &webhook.direction {
@@ -80,6 +75,15 @@ impl Status {
             (None, Some(failing)) => ("failing", failing.why.clone()),
             (None, None) => (if self.deliveries.is_some() { "active" } else { "unknown" }, String::new()),
         };
+        // Release 0.3 stores only the text of a problem, so these two prefixes are part of the stored format.
+        let problem_code = match (&to.paused, &failing) {
+            (Some(why), _) if why.starts_with(GAVE_UP) => "gave_up",
+            (Some(_), _) => "paused",
+            (None, Some(_)) if self.stalled_since_ms.is_some() => "no_router",
+            (None, Some(failing)) if failing.why.starts_with(CANNOT_START) => "cannot_start",
+            (None, Some(_)) => "delivery_failed",
+            (None, None) => "",
+        };
         let finished = progress.resync.filter(|resync| resync.next_page.is_none()).map(|resync| resync.id);
         v1::Webhook {
             kind: "outbound".into(),
@@ -87,6 +91,7 @@ impl Status {
             filter: Some(shown(to.filter.clone())),
             state: state.into(),
             problem,
+            problem_code: problem_code.into(),
             failing_since: failing.map(|failing| time(failing.since_ms)).unwrap_or_default(),
             delivered: progress.delivered,
             backlog: progress.backlog,
@@ -114,19 +119,12 @@ impl Webhooks {
         Ok(v1::ListWebhooksResponse { webhooks: status.of_tenant(&tenant).collect() })
     }
 
-    /// Those of all tenants, and whether each is abandoned: no router runs its delivery, or one has paused it after a day of failures.
-    pub async fn list_all(&self) -> Vec<(TenantId, v1::Webhook, bool)> {
+    /// Those of all tenants.
+    pub async fn list_all(&self) -> Vec<(TenantId, v1::Webhook)> {
         let known = self.cluster.known();
         let tenants = || known.catalog.tenants.values().filter(|tenant| !tenant.webhooks.is_empty());
         let status = if tenants().next().is_some() { self.status().await } else { Status::default() };
-        let mut all = Vec::new();
-        for tenant in tenants() {
-            for webhook in status.of_tenant(tenant) {
-                let is_abandoned = is_abandoned(&webhook);
-                all.push((tenant.id, webhook, is_abandoned));
-            }
-        }
-        all
+        tenants().flat_map(|tenant| status.of_tenant(tenant).map(|webhook| (tenant.id, webhook))).collect()
     }
 
     pub(super) async fn status(&self) -> Status {

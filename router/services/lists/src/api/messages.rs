@@ -1,6 +1,6 @@
 //! Registries, their versions and their syncs as messages.
 
-use dnc_api::messages::{area_names, at, tenant_name, undecided_note};
+use dnc_api::messages::{area_names, at, released_notes, tenant_name, undecided_note};
 use dnc_clock as clock;
 use dnc_core::catalog::Catalog;
 use dnc_core::hex;
@@ -82,7 +82,8 @@ fn registry_at(catalog: &Catalog, registry: &Registry, detail: Detail, now: Now)
             (settings.exemption_months == list.months).then_some(list.relationships)
         }),
         uncovered: area_names(&uncovered),
-        notes,
+        notes: released_notes(&notes),
+        diagnostics: notes,
     }
 }
 
@@ -219,13 +220,15 @@ fn version_alone(registry: &Registry, version: &Version) -> v1::Version {
 pub fn activated(catalog: &Catalog, done: Activated) -> v1::ActivateVersionResponse {
     let registry = catalog.registry_named(&done.registry);
     let notes = registry.map(|found| gaps::notes(found, &gaps::uncovered(catalog, found), clock::now().today));
+    let notes = [notes.unwrap_or_default(), done.notes].concat();
     v1::ActivateVersionResponse {
         registry: done.registry,
         version: done.version.0,
         before: done.before.map_or(0, |id| id.0),
         numbers: done.numbers,
         revision: done.revision,
-        notes: [notes.unwrap_or_default(), done.notes].concat(),
+        notes: released_notes(&notes),
+        diagnostics: notes,
     }
 }
 

@@ -3,6 +3,7 @@
 use dnc_api::grpc::{Requests, Responses, with_progress};
 use dnc_api::{Call, Result};
 use dnc_core::ids::VersionId;
+use dnc_diagnostic::reason;
 use dnc_proto::v1;
 
 use crate::api::messages::{self, Detail};
@@ -26,7 +27,10 @@ impl ListsApi {
         let before = message(&self.registries.get(&request.registry).await?);
         let mut retired = message(&self.registries.retire(&request.registry).await?);
         if before.state != retired.state && before.numbers > 0 {
-            retired.notes.insert(0, format!("numbers no longer listed by {}: {}", before.name, before.numbers));
+            let note = reason!("numbers_unlisted", registry = before.name, count = before.numbers)
+                .message(format!("numbers no longer listed by {}: {}", before.name, before.numbers));
+            retired.notes.insert(0, note.to_string());
+            retired.diagnostics.insert(0, note);
         }
         Ok(retired)
     }

@@ -9,6 +9,7 @@ use dnc_clock::now_ms;
 use dnc_core::catalog::{Change, Decision, Refusal};
 use dnc_core::ids::VersionId;
 use dnc_core::registry::{Content, Objection, Outcome, Registry, SyncRecord, Trigger, VersionState};
+use dnc_diagnostic::{Diagnostic, reason};
 use dnc_meta_client::ProposeError;
 use tokio::time::Instant;
 use tracing::{info, warn};
@@ -39,11 +40,11 @@ pub struct Activated {
     /// The catalog revision from which on it does.
     pub revision: u64,
     /// What the change of version unlisted.
-    pub notes: Vec<String>,
+    pub notes: Vec<Diagnostic>,
 }
 
 /// Notes about the numbers that the active version lists and another one does not.
-fn unlisted(registry: &Registry, target: VersionId, content: &Content) -> Vec<String> {
+fn unlisted(registry: &Registry, target: VersionId, content: &Content) -> Vec<Diagnostic> {
     let Some((active, current)) =
         registry.active_version().filter(|_| registry.active != Some(target)).map(|(_, it)| (registry.active, it))
     else {
@@ -61,9 +62,15 @@ fn unlisted(registry: &Registry, target: VersionId, content: &Content) -> Vec<St
     };
     let lost = current.additions.keys().filter(|number| !content.additions.contains_key(number)).count();
     let lost = (lost > 0).then(|| {
-        format!("WARNING: {lost} numbers that were added with --add are not kept in this version; add them again")
+        reason!("additions_lost", count = lost).message(format!(
+            "WARNING: {lost} numbers that were added manually are not kept in this version; add them again"
+        ))
     });
-    [format!("numbers no longer listed by {}: {count}", registry.name)].into_iter().chain(lost).collect()
+    [reason!("numbers_unlisted", registry = registry.name)
+        .message(format!("numbers no longer listed by {}: {count}", registry.name))]
+    .into_iter()
+    .chain(lost)
+    .collect()
 }
 
 // === impl Imports ===

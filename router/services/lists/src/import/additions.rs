@@ -11,6 +11,7 @@ use dnc_core::ids::{RegistryId, ShardId, VersionId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::query::{ShardAnswer, ShardQuery};
 use dnc_core::registry::Additions;
+use dnc_diagnostic::{Diagnostic, reason};
 use dnc_files::{BlockChange, Settled};
 use tokio::time::Instant;
 
@@ -104,11 +105,14 @@ pub fn keep_in_changes(additions: &mut Additions, changes: &mut Settled) {
 }
 
 /// Ends additions. Returns the deletions, and a note about the numbers that are not deleted.
-pub fn remove(additions: &mut Additions, blocks: &Blocks) -> (Settled, Option<String>) {
+pub fn remove(additions: &mut Additions, blocks: &Blocks) -> (Settled, Option<Diagnostic>) {
     let (deleted, others): (Vec<_>, Vec<_>) =
         numbers(blocks).partition(|number| additions.remove(number) == Some(false));
     let note = (!others.is_empty()).then(|| {
-        format!("{} of the numbers were not removed, because the vendor's list has them or they were never added with --add", others.len())
+        reason!("numbers_not_removed", count = others.len()).message(format!(
+            "{} of the numbers were not removed, because the vendor's list has them or they were never added manually",
+            others.len()
+        ))
     });
     let drops = deleted.len() as u64;
     let change = |(block, drops)| BlockChange { block, adds: Block::default(), drops };

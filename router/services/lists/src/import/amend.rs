@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 
 use dnc_core::command::{Edit, MAX_RUN_BYTES};
+use dnc_diagnostic::reason;
 use dnc_files::{BlockChange, Settled};
 
 use super::error::Error;
@@ -48,7 +49,11 @@ pub fn plan(scope: &Scope, changes: &Settled, shards: u32) -> Result<Plan<Edits>
             }
         }
     }
-    if outside.is_empty() { Ok(Plan::of_pieces(pieces)) } else { Err(Error::Coverage(plan::describe(&outside))) }
+    if outside.is_empty() {
+        Ok(Plan::of_pieces(pieces))
+    } else {
+        Err(Error::Coverage(reason!("number_outside_coverage").message(plan::describe(&outside))))
+    }
 }
 
 #[cfg(test)]
@@ -106,6 +111,8 @@ mod tests {
     fn changes_outside_of_what_is_covered_are_refused_by_area() {
         let changes = settled(700, 1_202_555..1_202_556);
         let refused = plan(&areas_scope(&["201"]), &changes, 4);
-        assert!(matches!(refused, Err(Error::Coverage(why)) if why.contains("202") && !why.contains("555")));
+        assert!(
+            matches!(refused, Err(Error::Coverage(why)) if why.message.contains("202") && !why.message.contains("555"))
+        );
     }
 }

@@ -9,6 +9,7 @@ use dnc_core::command::ShardRefusal;
 use dnc_core::failure::{Failure, Invalid, Kind};
 use dnc_core::ids::{ShardId, VersionId};
 use dnc_core::registry::{Objection, RegistryKind};
+use dnc_diagnostic::{Diagnose, Diagnostic, Reason, reason};
 use dnc_files::{AmbiguousChange, ListFileError};
 use dnc_proto::v1;
 
@@ -40,10 +41,10 @@ pub enum Error {
     Ambiguous(#[from] AmbiguousChange),
     /// The files and what they are said to cover do not fit together.
     #[error("{0}; nothing was changed")]
-    Coverage(String),
+    Coverage(Diagnostic),
     /// What is loaded does not fit what is active.
     #[error("{0}; nothing was changed")]
-    DoesNotFit(String),
+    DoesNotFit(Diagnostic),
     /// A version that waits until somebody says that it is right.
     #[error(
         "version {version} of {registry} is held because it failed a safety check: {}; nothing was changed. {}; \
@@ -278,6 +279,41 @@ fn remedies(objections: &[Objection]) -> String {
     let text = remedies.join("; ");
     let mut letters = text.chars();
     letters.next().map_or_else(String::new, |first| first.to_uppercase().chain(letters).collect())
+}
+
+impl Diagnose for Error {
+    fn reason(&self) -> Reason {
+        match self {
+            Self::Invalid(why) => why.reason(),
+            Self::Protocol(..) => reason!("malformed_request"),
+            Self::TooLarge(..) => reason!("file_too_large"),
+            Self::List(why) => why.reason(),
+            Self::MixedKinds(..) => reason!("mixed_list_kinds"),
+            Self::Ambiguous(..) => reason!("ambiguous_change"),
+            Self::Coverage(why) => why.reason(),
+            Self::DoesNotFit(why) => why.reason(),
+            Self::Held { registry, version, .. } => reason!("list_held", registry, version = version.0),
+            Self::Outdated(..) => reason!("version_superseded"),
+            Self::NoWayBack(..) => reason!("no_rollback_target"),
+            Self::UnknownRegistry => reason!("registry_not_found"),
+            Self::LiveRegistry(..) => reason!("not_for_registry_type"),
+            Self::TooMany { max: limit } => reason!("too_many_jobs", limit),
+            Self::NotReady => reason!("not_ready"),
+            Self::NotReceived(..) | Self::Silent(..) => reason!("upload_interrupted"),
+            Self::CallerLeft => reason!("canceled"),
+            Self::Stopping => reason!("shutting_down"),
+            Self::TooSlow => reason!("timed_out"),
+            Self::Spool(..) => reason!("spool_failed"),
+            Self::NoDecision => reason!("meta_unavailable"),
+            Self::Refused(why) => why.reason(),
+            Self::Write(..) => reason!("shard_unavailable"),
+            Self::ShardRefused { why, .. } => why.reason(),
+            Self::NotVerified(..) => reason!("version_not_verified"),
+            Self::ActivationUnknown(..) => reason!("outcome_unknown"),
+            Self::NotTold { revision, .. } => reason!("committed_not_confirmed", revision),
+            Self::WrongSum { .. } | Self::Unexpected => reason!("internal"),
+        }
+    }
 }
 
 #[cfg(test)]

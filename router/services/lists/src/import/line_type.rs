@@ -2,6 +2,7 @@
 
 use dnc_core::policy::LineFile;
 use dnc_core::registry::RegistryKind;
+use dnc_diagnostic::reason;
 use dnc_files::{FileSummary, Options, Purpose, plain_name};
 
 use super::error::Error;
@@ -31,14 +32,16 @@ pub fn check_files(kind: RegistryKind, lists: &Lists) -> Result<(), Error> {
     if let Some(list) = lists.files.iter().flat_map(|file| &file.lists).find(has_ranges) {
         let why =
             "a row has several numbers, which may be a range; load the NORANGE file, which has one number per line";
-        return Err(Error::DoesNotFit(format!("{}: {why}", list.name)));
+        return Err(Error::DoesNotFit(
+            reason!("wrong_registry_for_file", file = list.name).message(format!("{}: {why}", list.name)),
+        ));
     }
     let mut names = lists.files.iter().flat_map(|file| file.lists.iter().map(|list| &list.name).chain([&file.name]));
     match names.find(|name| phrases.iter().any(|phrase| plain_name(name).contains(phrase))) {
-        Some(name) => Err(Error::DoesNotFit(format!(
+        Some(name) => Err(Error::DoesNotFit(reason!("wrong_registry_for_file", file = name).message(format!(
             "{name}: by its name, this file belongs in a registry of type {}, but this registry has the type {kind}",
             RegistryKind::LineType(opposite)
-        ))),
+        )))),
         None => Ok(()),
     }
 }

@@ -3,12 +3,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use dnc_api::messages::released_notes;
 use dnc_clock as clock;
 use dnc_core::area::Area;
 use dnc_core::ids::VersionId;
 use dnc_core::place;
 use dnc_core::registry::{Additions, Content, Coverage, LoadReport, Objection, Registry, RegistryKind};
 use dnc_core::release::TENANT_ISOLATION;
+use dnc_diagnostic::{Diagnostic, reason};
 use dnc_files::Settled;
 use dnc_planted::Bug;
 use dnc_proto::v1;
@@ -19,7 +21,6 @@ use super::areas::Change;
 use super::delta::VersionDelta;
 use super::error::Error;
 use super::judge::LoadFacts;
-use super::line_type;
 use super::plan::Plan;
 use super::read::{Entries, Lists};
 use super::ready::{self, Expected};
@@ -28,7 +29,7 @@ use super::scope::{self, Scope};
 use super::stage::{Stage, Staged, Sum};
 use super::timeline::Timeline;
 use super::version::StagingVersion;
-use super::{Imports, Progress, additions, amend, areas, read, report, truncation, version};
+use super::{Imports, Progress, additions, amend, areas, line_type, read, report, truncation, version};
 use crate::registries::gaps;
 use crate::spool::Received;
 
@@ -65,7 +66,7 @@ struct Read {
     additions: Additions,
     /// The area codes whose list looks cut off, with the least that they lose.
     lost_ends: areas::Counts,
-    notes: Vec<String>,
+    notes: Vec<Diagnostic>,
 }
 
 /// What comes of a load.
@@ -107,7 +108,14 @@ impl Imports {
             let mut notes = read.notes(passed_over, &silent, &content.unconfirmed);
             notes.extend(gaps::unconfirmed(&registry.name, &content.unconfirmed));
             let kept_additions = additions.len() as u64;
-            return Ok(v1::ImportResult { notes, passed_over, kept_additions, duration_ms: millis(started), ..result });
+            return Ok(v1::ImportResult {
+                notes: released_notes(&notes),
+                diagnostics: notes,
+                passed_over,
+                kept_additions,
+                duration_ms: millis(started),
+                ..result
+            });
         }
         let loading = StagingVersion::begin(&self.cluster, &registry, load, &self.options.import).await?;
         let before = loading.parent.as_ref();
@@ -156,7 +164,15 @@ impl Imports {
         if let Some(now) = known.catalog.registries.get(&registry.id) {
             notes.extend(gaps::notes(now, &gaps::uncovered(&known.catalog, now), clock::now().today));
         }
-        Ok(v1::ImportResult { notes, passed_over, kept_additions, revision, duration_ms: millis(started), ..result })
+        Ok(v1::ImportResult {
+            notes: released_notes(&notes),
+            diagnostics: notes,
+            passed_over,
+            kept_additions,
+            revision,
+            duration_ms: millis(started),
+            ..result
+        })
     }
 
     /// Reads the files and settles what they cover: everything that needs no version yet.
@@ -174,15 +190,16 @@ impl Imports {
             preview: asked.dry_run,
         };
         if asked.add && !registry.kind.takes_additions() {
-            return Err(Error::DoesNotFit(format!(
+            return Err(Error::DoesNotFit(reason!("not_for_registry_type").message(format!(
                 "cannot add to a registry of type {}: its lists always replace the area codes that they cover; \
                  import the full list or a change list",
                 registry.kind
-            )));
+            ))));
         }
         if asked.remove && (registry.kind != RegistryKind::Litigation || registry.active.is_none()) {
             return Err(Error::DoesNotFit(
-                "only numbers that were added to a litigation registry with --add can be removed".into(),
+                reason!("nothing_to_remove")
+                    .message("only numbers that were added to a litigation registry manually can be removed"),
             ));
         }
         let (lists, add) = (read::read(files, how, progress).await?, asked.add || asked.remove);
@@ -200,8 +217,9 @@ impl Imports {
         }
         if add {
             // The notes about what a full list covers do not apply.
-            notes.retain(|note| note != scope::COVERS_EVERYTHING);
+            notes.retain(|note| note.code != "covers_everything");
         }
+        notes.extend(truncation::last_line(&lists));
         if !add && registry.kind.is_official() {
             notes.extend(truncation::notes(&lists));
         }
@@ -247,7 +265,9 @@ impl Imports {
         read.additions = parent.map(|(_, content)| (*content.additions).clone()).unwrap_or_default();
         let Entries::Full(blocks) = &mut read.lists.entries else {
             return if asked.remove {
-                Err(Error::DoesNotFit("--remove takes a list of numbers, not a change list".into()))
+                Err(Error::DoesNotFit(
+                    reason!("full_list_required").message("a removal takes a list of numbers, not a change list"),
+                ))
             } else {
                 Ok(())
             };
@@ -278,7 +298,10 @@ impl Imports {
                 )
                 .await;
             };
-            read.notes.push(format!("WARNING: the next full list will drop these numbers, because {obstacle}"));
+            read.notes.push(
+                reason!("additions_not_kept")
+                    .message(format!("WARNING: the next full list will drop these numbers, because {obstacle}")),
+            );
         }
         Ok(())
     }
@@ -375,17 +398,20 @@ impl Read {
     }
 
     /// What whoever loads it should know.
-    fn notes(&self, passed_over: u64, silent: &[Area], unconfirmed: &BTreeSet<Area>) -> Vec<String> {
+    fn notes(&self, passed_over: u64, silent: &[Area], unconfirmed: &BTreeSet<Area>) -> Vec<Diagnostic> {
         let late = (passed_over > 0).then(|| {
-            format!(
+            reason!("deletions_skipped", count = passed_over).message(format!(
                 "{passed_over} deletions were skipped because they are not newer than the active version; those \
                  numbers are unchanged"
-            )
+            ))
         });
         let confirmed: Vec<String> =
             silent.iter().filter(|area| !unconfirmed.contains(area)).map(Area::to_string).collect();
         let silent = (!confirmed.is_empty()).then(|| {
-            format!("the list has no numbers in {}, so it treats every number there as CLEAR", confirmed.join(", "))
+            reason!("area_codes_empty", areas = confirmed).message(format!(
+                "the list has no numbers in {}, so it treats every number there as CLEAR",
+                confirmed.join(", ")
+            ))
         });
         self.notes.iter().cloned().chain(late).chain(silent).collect()
     }

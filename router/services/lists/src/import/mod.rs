@@ -48,6 +48,7 @@ use dnc_core::catalog::Refusal;
 use dnc_core::ids::RegistryId;
 use dnc_core::privacy::{log_key, masked};
 use dnc_core::registry::{Registry, Trigger};
+use dnc_diagnostic::reason;
 use dnc_files::ListKind;
 use dnc_proto::v1;
 use futures::future::BoxFuture;
@@ -209,8 +210,8 @@ impl Imports {
         let registry = self.registry(name).await?;
         if !registry.settings.enabled {
             return Err(Error::DoesNotFit(
-                "this registry is disabled; enable it before you import (dnc registry update NAME --enabled true)"
-                    .into(),
+                reason!("registry_disabled", registry = registry.name)
+                    .message("this registry is disabled; enable it before you import"),
             ));
         }
         Ok(registry)

@@ -10,6 +10,7 @@ use dnc_core::area::Area;
 use dnc_core::block::{Block, BlockId};
 use dnc_core::command::{MAX_RUN_BYTES, Run};
 use dnc_core::ids::ShardId;
+use dnc_diagnostic::reason;
 
 use super::error::Error;
 
@@ -43,7 +44,11 @@ impl Plan {
             rest = after;
         }
         outside.extend(rest.iter().filter_map(|(id, _)| id.area()));
-        if outside.is_empty() { Ok(plan) } else { Err(Error::Coverage(describe(&outside))) }
+        if outside.is_empty() {
+            Ok(plan)
+        } else {
+            Err(Error::Coverage(reason!("number_outside_coverage").message(describe(&outside))))
+        }
     }
 
     /// Adds the runs that cover one range in every shard.
@@ -163,8 +168,8 @@ mod tests {
         let Err(Error::Coverage(why)) = refused else {
             panic!("refused: {refused:?}");
         };
-        assert!(why.contains("202, 900"), "{why}");
-        assert!(!why.contains("555"), "{why}");
+        assert!(why.message.contains("202, 900"), "{why}");
+        assert!(!why.message.contains("555"), "{why}");
     }
 
     #[test]

@@ -60,7 +60,9 @@ impl LoadRequest {
         let declaration = Declaration::of(&header, today)?;
         let reading = Overrides::of(&header)?;
         if header.remove && (header.add || declaration.list_date.is_some()) {
-            return Err(Invalid::new("remove", "cannot be combined with add or list_date"));
+            return Err(
+                Invalid::new("remove", "cannot be combined with add or list_date").with_code("conflicting_fields")
+            );
         }
         Ok(Self {
             registry: header.registry,

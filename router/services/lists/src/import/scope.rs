@@ -15,6 +15,7 @@ use dnc_core::area::Area;
 use dnc_core::hex;
 use dnc_core::place::Place;
 use dnc_core::registry::{Coverage, RegistryKind, Source};
+use dnc_diagnostic::{Diagnostic, reason};
 use dnc_files::{FileSummary, ListKind};
 use dnc_proto::v1;
 use jiff::civil::Date;
@@ -26,9 +27,6 @@ use super::areas::{self, Counts};
 use super::error::Error;
 use super::read::{Entries, Lists, ReadFile};
 
-/// The note for files that do not say what they cover.
-pub const COVERS_EVERYTHING: &str =
-    "no coverage was specified, so the files are treated as the complete list for all area codes";
 /// Areas that a note names.
 const NAMED: usize = 5;
 /// Longest text of file names in a source, bytes.
@@ -60,7 +58,7 @@ impl Scope {
         kind: RegistryKind,
         declaration: &Declaration,
         lists: &Lists,
-        notes: &mut Vec<String>,
+        notes: &mut Vec<Diagnostic>,
     ) -> Result<Self, Error> {
         // A federal or state list that speaks for too much makes numbers CLEAR; so it must say for what it speaks.
         let must_declare = matches!(kind, RegistryKind::Federal | RegistryKind::State);
@@ -90,24 +88,24 @@ impl Scope {
         }
         let forgotten = declaration.covers.iter().find(|area| !areas.contains_key(area));
         if let Some(area) = forgotten.filter(|_| !covers_used) {
-            return Err(Error::Coverage(format!(
+            return Err(Error::Coverage(reason!("area_code_without_file", area = area.to_string()).message(format!(
                 "area code {area} was specified as covered, but every file declares its own area codes and none \
                  declares this one; add its file or remove it from the coverage"
-            )));
+            ))));
         }
         if let Some(place) = declaration.jurisdiction {
             if let Some(area) = areas.keys().find(|area| place.excludes(**area)) {
-                return Err(Error::Coverage(format!(
+                return Err(Error::Coverage(reason!("invalid_area", area = area.to_string()).message(format!(
                     "area code {area} is outside this registry's jurisdiction, {place}: load its list into a \
                      separate registry"
-                )));
+                ))));
             }
             if everywhere {
                 notes.extend(elsewhere(place, lists));
             }
         }
         match whole {
-            None => Err(Error::Coverage("the files contain no list".into())),
+            None => Err(Error::Coverage(reason!("file_empty").message("the files contain no list"))),
             Some(origin) if everywhere => Ok(Scope::Everywhere(origin)),
             Some(_) => Ok(Scope::Areas(areas)),
         }
@@ -178,7 +176,7 @@ impl Scope {
 }
 
 /// A note about numbers of other places in a list of everything. They stay listed: people keep their number when they move.
-fn elsewhere(place: Place, lists: &Lists) -> Option<String> {
+fn elsewhere(place: Place, lists: &Lists) -> Option<Diagnostic> {
     let Entries::Full(blocks) = &lists.entries else {
         return None;
     };
@@ -188,11 +186,11 @@ fn elsewhere(place: Place, lists: &Lists) -> Option<String> {
     let named: Vec<String> = counts.keys().take(NAMED).map(Area::to_string).collect();
     let more = if counts.len() > NAMED { ", ..." } else { "" };
     (numbers > 0).then(|| {
-        format!(
+        reason!("numbers_outside_jurisdiction", count = numbers).message(format!(
             "{numbers} of the numbers are outside {place} ({}{more}): they are listed, but this list makes no \
              other number there CLEAR",
             named.join(", ")
-        )
+        ))
     })
 }
 
@@ -206,37 +204,39 @@ fn speak_for_everything(
     declaration: &Declaration,
     lists: &Lists,
     must_declare: bool,
-    notes: &mut Vec<String>,
+    notes: &mut Vec<Diagnostic>,
 ) -> Result<bool, Error> {
     let all = || lists.files.iter().flat_map(|file| &file.lists);
     let partial = all().find(|list| !list.declared.areas.is_empty());
     if declaration.everywhere {
         return match partial {
             None => Ok(true),
-            Some(list) => Err(Error::Coverage(format!(
+            Some(list) => Err(Error::Coverage(reason!("coverage_conflict", file = list.name).message(format!(
                 "{}: the file declares specific area codes, so it cannot be imported as covering all area codes",
                 list.name
-            ))),
+            )))),
         };
     }
     let Some(silent) = all().find(|list| declared(declaration, list).is_empty()) else {
         return Ok(false);
     };
     if must_declare || lists.kind() == ListKind::Changes {
-        return Err(Error::Coverage(format!(
-            "{}: cannot determine which area codes the file covers from its name or XML tags; specify them (dnc \
-             import --covers), or that it covers all of them (dnc import --everywhere)",
+        return Err(Error::Coverage(reason!("coverage_missing", file = silent.name).message(format!(
+            "{}: cannot determine which area codes the file covers from its name or XML tags; specify them, or \
+             that it covers all of them",
             silent.name
-        )));
+        ))));
     }
     if let Some(partial) = partial {
-        return Err(Error::Coverage(format!(
-            "{} declares its area codes, but {} does not: specify the area codes (dnc import --covers), or import \
-             the files separately",
+        return Err(Error::Coverage(reason!("area_codes_required", file = silent.name).message(format!(
+            "{} declares its area codes, but {} does not: specify the area codes, or import the files separately",
             partial.name, silent.name
-        )));
+        ))));
     }
-    notes.push(COVERS_EVERYTHING.into());
+    notes.push(
+        reason!("covers_everything")
+            .message("no coverage was specified, so the files are treated as the complete list for all area codes"),
+    );
     Ok(true)
 }
 

@@ -1,6 +1,7 @@
 //! What an import's callers are shown of lists.
 
 use dnc_core::registry::Objection;
+use dnc_diagnostic::Diagnose;
 use dnc_files::{Action, BadLine, Entry, FilePreview};
 use dnc_proto::v1;
 
@@ -11,7 +12,7 @@ pub const PREVIEW_ROWS: usize = 5;
 
 /// A bad line, by its place and never by its content.
 pub fn bad_line(bad: &BadLine) -> v1::BadLine {
-    v1::BadLine { file: bad.file.clone(), line: bad.line, error: bad.why.to_string() }
+    v1::BadLine { file: bad.file.clone(), line: bad.line, error: bad.why.to_string(), reason: bad.why.reason().code }
 }
 
 /// What speaks against a load.

@@ -8,6 +8,7 @@ use dnc_core::area::Area;
 use dnc_core::block::{Block, BlockId};
 use dnc_core::ids::{RegistryId, ShardId, VersionId};
 use dnc_core::query::ShardQuery;
+use dnc_diagnostic::{Diagnostic, reason};
 
 use super::additions::read_page;
 use super::areas::Counts;
@@ -54,23 +55,31 @@ pub async fn lost_ends(
 }
 
 /// The warnings for a load of a country's or state's list. They need no previous version.
-pub fn notes(lists: &Lists) -> Vec<String> {
+pub fn notes(lists: &Lists) -> Vec<Diagnostic> {
     let mut notes = Vec::new();
     if lists.ends_mid_line() {
         notes
-            .push("a file has no final line ending; if the list has shrunk, the download may have been cut off".into());
+            .push(reason!("no_final_line_ending").message(
+                "a file has no final line ending; if the list has shrunk, the download may have been cut off",
+            ));
     }
     let Entries::Full(blocks) = &lists.entries else { return notes };
     let areas: Vec<String> = ending_early(blocks).take(NAMED).map(|area| area.to_string()).collect();
     if !areas.is_empty() {
-        notes.push(format!(
+        notes.push(reason!("list_may_be_incomplete", areas).message(format!(
             "WARNING: the list may be incomplete: it has no number in exchanges {HIGH_EXCHANGE} to 999 of area code \
              {}, as if the download was cut off. Missing numbers are CLEAR, so download the file again and compare \
              its size",
             areas.join(", ")
-        ));
+        )));
     }
     notes
+}
+
+/// A warning if a file's last line was rejected as truncated. That line may not be among the few that a result names.
+pub fn last_line(lists: &Lists) -> Option<Diagnostic> {
+    let file = &lists.files.iter().flat_map(|file| &file.lists).find(|list| list.is_truncated)?.name;
+    Some(reason!("last_line_truncated", file).message(format!("WARNING: {file} may be truncated; download it again")))
 }
 
 /// The large area codes whose numbers stop before the highest exchanges.

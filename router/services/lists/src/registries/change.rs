@@ -31,7 +31,7 @@ impl Registries {
     /// Makes a registry, or finds the same one.
     pub async fn create(&self, request: v1::CreateRegistryRequest) -> Result<Found, Error> {
         let deadline = decide::deadline();
-        check_name(&request.name).map_err(|why| Invalid::new("name", why.to_string()))?;
+        check_name(&request.name).map_err(|why| Invalid::new("name", why.to_string()).with_code("invalid_name"))?;
         let kind: RegistryKind = request.r#type.parse().map_err(|why| Invalid::new("type", format!("{why}")))?;
         let owner = self.owner(&request.owner).await?;
         let mut given = request.settings.unwrap_or_default();

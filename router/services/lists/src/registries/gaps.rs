@@ -7,6 +7,7 @@ use dnc_core::catalog::Catalog;
 use dnc_core::place::in_words;
 use dnc_core::registry::{Coverage, Registry, RegistryKind, Source};
 use dnc_core::view::{Presence, Reach};
+use dnc_diagnostic::{Diagnostic, reason};
 use jiff::civil::Date;
 
 /// Areas that are named before the rest is only counted.
@@ -28,7 +29,7 @@ pub fn uncovered(catalog: &Catalog, registry: &Registry) -> Vec<Area> {
 }
 
 /// What keeps numbers from being CLEAR because of this registry, and what is to be done about it, for people.
-pub fn notes(registry: &Registry, uncovered: &[Area], today: Date) -> Vec<String> {
+pub fn notes(registry: &Registry, uncovered: &[Area], today: Date) -> Vec<Diagnostic> {
     let name = &registry.name;
     let mut notes = Vec::new();
     let none = BTreeSet::new();
@@ -37,19 +38,15 @@ pub fn notes(registry: &Registry, uncovered: &[Area], today: Date) -> Vec<String
     notes.extend(unconfirmed(name, silent));
     let uncovered: Vec<Area> = uncovered.iter().copied().filter(|area| !silent.contains(area)).collect();
     if !uncovered.is_empty() {
-        let reach = Reach::of(registry);
-        let act = match reach.presence {
-            Presence::Disabled => format!("dnc registry update {name} --enabled true"),
-            _ => format!("dnc import --registry {name} FILE"),
+        let reason = match (Reach::of(registry).presence, registry.kind) {
+            (Presence::Disabled, _) => reason!("registry_disabled", registry = name, areas = uncovered),
+            // It cannot be waived, because tenants require a federal list themselves.
+            (_, RegistryKind::Federal) => reason!("federal_coverage_gap", registry = name, areas = uncovered),
+            _ => reason!("coverage_gap", registry = name, areas = uncovered),
         };
-        let areas = named(&uncovered);
-        let mut note = format!("numbers in {areas} are UNKNOWN until registry {name} covers them: {act}");
-        // Tenants require a federal list of their own accord: no waiver changes that.
-        if registry.kind != RegistryKind::Federal {
-            let waive = format!("dnc registry update {name} --waive AREAS --because REASON");
-            note.push_str(&format!("; or, if it is not needed there: {waive}"));
-        }
-        notes.push(note);
+        notes.push(
+            reason.message(format!("numbers in {} are UNKNOWN until registry {name} covers them", named(&uncovered))),
+        );
     }
     notes.extend(
         content.filter(|_| registry.kind.ages()).and_then(|content| expired(registry, &content.coverage, today)),
@@ -58,7 +55,7 @@ pub fn notes(registry: &Registry, uncovered: &[Area], today: Date) -> Vec<String
 }
 
 /// A note that names the expired part of a list, if there is one.
-fn expired(registry: &Registry, coverage: &Coverage, today: Date) -> Option<String> {
+fn expired(registry: &Registry, coverage: &Coverage, today: Date) -> Option<Diagnostic> {
     let is_expired = |source: &Source| source.age_days(today) > i64::from(registry.settings.max_age_days);
     let numbers = match coverage {
         Coverage::Everywhere(source) => is_expired(source).then(|| "the numbers that it covers".to_owned()),
@@ -68,21 +65,21 @@ fn expired(registry: &Registry, coverage: &Coverage, today: Date) -> Option<Stri
         }
     }?;
     let (name, oldest) = (&registry.name, coverage.oldest()?);
-    Some(format!(
-        "the list in registry {name} has expired data, dated as early as {oldest}: {numbers} are UNKNOWN until you \
-         load a newer list for them: dnc import --registry {name} FILE"
-    ))
+    Some(reason!("list_expired", registry = name, date = oldest.to_string()).message(format!(
+        "the list in registry {name} has expired data, dated as early as {oldest}: {numbers} are UNKNOWN until \
+         you load a newer list for them"
+    )))
 }
 
 /// That a list of everything does not speak for some areas, since it has no number there, and what is to be done about it.
-pub fn unconfirmed(registry: &str, areas: &BTreeSet<Area>) -> Option<String> {
+pub fn unconfirmed(registry: &str, areas: &BTreeSet<Area>) -> Option<Diagnostic> {
     (!areas.is_empty()).then(|| {
         let codes: Vec<String> = areas.iter().map(Area::to_string).collect();
-        format!(
+        reason!("area_codes_unconfirmed", registry, areas = codes).message(format!(
             "the list in registry {registry} has no numbers in {}: numbers there are UNKNOWN until you load a \
-             list that has some or, if none are listed there, load it with dnc import --force",
+             list that has some or, if none are listed there, force the load",
             codes.join(", ")
-        )
+        ))
     })
 }
 

@@ -18,9 +18,9 @@ use dnc_core::catalog::{Catalog, Refusal};
 use dnc_core::failure::{Failure, Invalid, Kind};
 use dnc_core::ids::RegistryId;
 use dnc_core::registry::Registry;
-use dnc_meta_client::CatalogSnapshot;
-
+use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_keyring::secrets::{SecretError, Secrets};
+use dnc_meta_client::CatalogSnapshot;
 
 /// Makes, shows, changes and retires registries.
 #[derive(Clone)]
@@ -124,4 +124,18 @@ impl Registries {
 /// A registry by its name, or else by its number.
 fn find<'a>(catalog: &'a Catalog, named: &str) -> Option<&'a Registry> {
     catalog.registry_named(named).or_else(|| catalog.registries.get(&RegistryId(named.parse().ok()?)))
+}
+
+impl Diagnose for Error {
+    fn reason(&self) -> Reason {
+        match self {
+            Self::Invalid(why) => why.reason(),
+            Self::Unknown => reason!("registry_not_found"),
+            Self::Change(why) => why.reason(),
+            Self::HoldsLive(count) => reason!("registry_not_empty", count),
+            Self::NotCounted(..) => reason!("shard_unavailable"),
+            Self::Unexpected => reason!("internal"),
+            Self::Secret(..) => reason!("secret_unavailable"),
+        }
+    }
 }

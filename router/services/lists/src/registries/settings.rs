@@ -3,8 +3,7 @@
 
 use dnc_core::exemption::Months;
 use dnc_core::failure::{Invalid, MAX_ID_BYTES};
-use dnc_core::place::Place;
-use dnc_core::place::Regions;
+use dnc_core::place::{Place, Regions};
 use dnc_core::registry::{Fetch, Guard, Reading, RegistryKind, Schedule as Stored, Settings, Subscription};
 use dnc_core::tenant::AreaSet;
 use dnc_files::Mapping;
@@ -49,7 +48,8 @@ pub fn lay_over(base: &Settings, given: &v1::RegistrySettings, kind: RegistryKin
         return Err(Invalid::new(
             "url",
             format!("a registry of type {kind} cannot be synced from a URL: its entries are added individually"),
-        ));
+        )
+        .with_code("not_for_registry_type"));
     }
     let mut settings = Settings {
         schedule: schedule(base, given, fetch.as_ref(), kind, &jurisdiction)?,
@@ -201,7 +201,7 @@ fn covers(text: &str, kind: RegistryKind, settings: &Settings) -> Result<AreaSet
     }
     let parts: Vec<&str> = text.split(',').collect();
     let regions = Regions::read(&parts, kind, settings).and_then(|regions| regions.within(kind, settings));
-    let regions = regions.map_err(|why| invalid(why.to_string()))?;
+    let regions = regions.map_err(|why| invalid(why.to_string()).with_code("invalid_area"))?;
     Ok(if regions.whole { AreaSet::All } else { AreaSet::These(regions.areas) })
 }
 
@@ -291,7 +291,8 @@ fn sync_adds(given: bool, kind: RegistryKind) -> Result<bool, Invalid> {
             format!(
                 "not allowed for a registry of type {kind}: its lists always replace the area codes that they cover"
             ),
-        ));
+        )
+        .with_code("not_for_registry_type"));
     }
     Ok(given)
 }

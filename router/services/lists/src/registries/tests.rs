@@ -273,7 +273,7 @@ fn load(fake: &Fake, registry: RegistryId, area: &str) {
 
 fn notes(found: &Found) -> Vec<String> {
     let (catalog, registry) = (&found.known.catalog, found.registry());
-    gaps::notes(registry, &gaps::uncovered(catalog, registry), clock::now().today)
+    dnc_api::messages::released_notes(&gaps::notes(registry, &gaps::uncovered(catalog, registry), clock::now().today))
 }
 
 #[tokio::test]
@@ -284,13 +284,13 @@ async fn the_note_on_an_expired_list_names_only_the_expired_area_codes() {
     load(&fake, made.id, "512");
     let mut registry = registries.get("tx").await.expect("found").registry().clone();
     let today = clock::now().today;
-    assert!(gaps::notes(&registry, &[], today).is_empty());
+    assert!(dnc_api::messages::released_notes(&gaps::notes(&registry, &[], today)).is_empty());
     let version = registry.versions.values_mut().next_back().expect("a version");
     let VersionState::Sealed(content) = &mut version.state else { panic!("not sealed") };
     let Coverage::Areas(areas) = &mut content.coverage else { panic!("no areas") };
     let current = areas.values().next().expect("a source").clone();
     areas.insert("214".parse().expect("an area"), Source { list_date: jiff::civil::date(2020, 1, 1), ..current });
-    let notes = gaps::notes(&registry, &[], today).concat();
+    let notes = dnc_api::messages::released_notes(&gaps::notes(&registry, &[], today)).concat();
     assert!(notes.contains("2020-01-01: numbers in 214 are UNKNOWN"), "{notes}");
 }
 

@@ -2,12 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use dnc_core::failure::Invalid;
 use dnc_core::place::Regions;
 use dnc_core::registry::{MAX_WAIVERS, RegistryKind, Settings, Waiver};
 use dnc_core::tenant::AreaSet;
 use dnc_proto::v1;
-
-use dnc_core::failure::Invalid;
 
 /// The field that these are given in.
 const FIELD: &str = "waivers";
@@ -20,7 +19,8 @@ pub fn read(given: &[v1::Waiver], kind: RegistryKind, settings: &Settings) -> Re
         return Err(Invalid::new(
             FIELD,
             format!("a registry of type {kind} covers no area codes, so there is nothing to waive"),
-        ));
+        )
+        .with_code("not_for_registry_type"));
     }
     let mut waivers = Vec::new();
     for waiver in given {
@@ -46,7 +46,7 @@ fn one(given: &v1::Waiver, kind: RegistryKind, settings: &Settings) -> Result<Wa
     Invalid::limit(FIELD, because, MAX_BECAUSE)?;
     let read = |names: &[String]| match Regions::read(names, kind, settings) {
         Ok(regions) => Ok(regions.areas),
-        Err(why) => Err(Invalid::new(FIELD, why.to_string())),
+        Err(why) => Err(Invalid::new(FIELD, why.to_string()).with_code("invalid_area")),
     };
     let (areas, except) = (read(&given.areas)?, read(&given.except)?);
     let (areas, except) = match (given.all, areas.is_empty()) {

@@ -1,8 +1,8 @@
 //! Why a sync was not started, or a number not looked up.
 
 use dnc_core::catalog::Refusal;
-
 use dnc_core::failure::{Failure, Invalid, Kind};
+use dnc_diagnostic::{Diagnose, Reason, reason};
 
 /// Why a sync was not started, or a number not looked up.
 #[derive(Debug, thiserror::Error)]
@@ -17,7 +17,7 @@ pub enum Error {
     #[error("there is no {0} with a source URL")]
     NoneOfThem(String),
     /// It has no source.
-    #[error("registry {0} has no source URL; set one with `dnc registry update {0} --url URL`")]
+    #[error("registry {0} has no source URL; set one")]
     NoSource(String),
     /// It changes entry by entry.
     #[error("registry {0} cannot be synced: its entries are added individually")]
@@ -47,7 +47,7 @@ pub enum Error {
     #[error("this router is shutting down")]
     Stopping,
     /// It has nowhere to look a number up.
-    #[error("registry {0} has no lookup URL; set one with `dnc registry update {0} --lookup-url URL`")]
+    #[error("registry {0} has no lookup URL; set one")]
     NoLookup(String),
     /// As many numbers are looked up as may be.
     #[error("lookups in registry {0} exceed its rate limit; try again later")]
@@ -81,5 +81,28 @@ impl Failure for Error {
 
     fn invalid(&self) -> Option<&Invalid> {
         if let Error::Invalid(why) = self { Some(why) } else { None }
+    }
+}
+
+impl Diagnose for Error {
+    fn reason(&self) -> Reason {
+        match self {
+            Self::Invalid(why) => why.reason(),
+            Self::UnknownRegistry => reason!("registry_not_found"),
+            Self::NoneOfThem(..) => reason!("nothing_to_sync"),
+            Self::NoSource(registry) => reason!("source_url_missing", registry),
+            Self::Live(..) => reason!("not_for_registry_type"),
+            Self::Inactive(registry) => reason!("registry_inactive", registry),
+            Self::Syncing(router) => reason!("sync_in_progress", router),
+            Self::TooMany { max: limit } => reason!("too_many_jobs", limit),
+            Self::Refused(why) => why.reason(),
+            Self::Unconfirmed => reason!("outcome_unknown"),
+            Self::Unexpected => reason!("internal"),
+            Self::Stopping => reason!("shutting_down"),
+            Self::NoLookup(registry) => reason!("lookup_url_missing", registry),
+            Self::LimitReached(..) => reason!("rate_limited"),
+            Self::NoAnswer(..) => reason!("source_unavailable"),
+            Self::Key(..) => reason!("secret_unavailable"),
+        }
     }
 }

@@ -7,6 +7,7 @@ use dnc_core::ids::TenantId;
 use dnc_core::place::Place;
 use dnc_core::registry::{Coverage, Outcome, Registry, RegistryKind, StateList};
 use dnc_core::view::{Presence, Reach};
+use dnc_diagnostic::reason;
 use dnc_lists::registries::gaps;
 use dnc_lists::sync::NOTICE_DAYS;
 
@@ -65,7 +66,7 @@ fn age(facts: &Facts<'_>, registry: &Registry, is_held: impl Fn(Area) -> bool) -
         }
     };
     // Of the parts with so many days left: the fewest days, and their numbers in words.
-    let within = |range: RangeInclusive<i64>| -> Option<(i64, String)> {
+    let within = |range: RangeInclusive<i64>| -> Option<(i64, String, Vec<Area>)> {
         let found = parts.iter().filter(|(_, left)| range.contains(left));
         let left = found.clone().map(|(_, left)| *left).min()?;
         let areas: Vec<Area> = found.filter_map(|(area, _)| *area).collect();
@@ -74,17 +75,17 @@ fn age(facts: &Facts<'_>, registry: &Registry, is_held: impl Fn(Area) -> bool) -
         } else {
             format!("numbers in {}", gaps::named(&areas))
         };
-        Some((left, numbers))
+        Some((left, numbers, areas))
     };
     let fix = format!("load a newer list: {}", load(registry));
-    let expired = within(i64::MIN..=-1).map(|(left, numbers)| {
+    let expired = within(i64::MIN..=-1).map(|(left, numbers, areas)| {
         let message = format!("the list in registry {name} expired {} ago: {numbers} are UNKNOWN", days(-left));
-        Finding::new(Critical, "list_expired", message, fix.clone())
+        Finding::new(Critical, reason!("list_expired", registry = name, days_left = left, areas), message, fix.clone())
     });
-    let expiring = within(0..=NOTICE_DAYS).map(|(left, numbers)| {
+    let expiring = within(0..=NOTICE_DAYS).map(|(left, numbers, areas)| {
         let when = if left == 0 { "at the end of today (UTC)".into() } else { format!("in {}", days(left)) };
         let message = format!("the list in registry {name} expires {when}: {numbers} will be UNKNOWN");
-        Finding::new(Warning, "list_expiring", message, fix)
+        Finding::new(Warning, reason!("list_expiring", registry = name, days_left = left, areas), message, fix)
     });
     [expired, expiring]
 }
@@ -103,12 +104,16 @@ fn coverage(facts: &Facts<'_>, registry: &Registry, is_held: impl Fn(Area) -> bo
         _ => (Warning, uncovered),
     };
     let (code, state, fix) = match reach.presence {
-        Presence::Disabled => {
-            ("registry_disabled", "is disabled", format!("enable it: dnc registry update {name} --enabled true"))
+        Presence::Disabled => (
+            reason!("registry_disabled", registry = name, areas),
+            "is disabled",
+            format!("enable it: dnc registry update {name} --enabled true"),
+        ),
+        Presence::NeverLoaded => {
+            (reason!("list_missing", registry = name, areas), "has no list", format!("load one: {}", load(registry)))
         }
-        Presence::NeverLoaded => ("list_missing", "has no list", format!("load one: {}", load(registry))),
         _ => (
-            "list_incomplete",
+            reason!("list_incomplete", registry = name, areas),
             "does not cover all of its area codes",
             format!("if you call there, load them: {}", load(registry)),
         ),
@@ -134,7 +139,7 @@ fn held(registry: &Registry) -> Option<Finding> {
         );
         Finding::new(
             Warning,
-            "list_held",
+            reason!("list_held", registry = name, version = version.0),
             message,
             format!("review it with dnc registry versions {name}; then activate it, or load a corrected file"),
         )
@@ -147,7 +152,7 @@ fn failing(registry: &Registry) -> Option<Finding> {
         let message = format!("the last load of registry {name} failed at {}", dnc_clock::time(last.completed_ms));
         Finding::new(
             Warning,
-            "sync_failed",
+            reason!("sync_failed", registry = name),
             message,
             format!("see why with dnc registry show {name}, then retry: {}", load(registry)),
         )
@@ -162,7 +167,7 @@ fn waived(registry: &Registry) -> Option<Finding> {
     );
     Some(Finding::new(
         Warning,
-        "waiver",
+        reason!("waiver", registry = name),
         message,
         format!("load a list for those area codes, which ends the waiver: {}", load(registry)),
     ))
@@ -181,7 +186,7 @@ fn missing_states(registries: &[&Registry]) -> Option<Finding> {
     let first = missing.first()?;
     Some(Finding::new(
         Warning,
-        "state_list_missing",
+        reason!("state_list_missing", states = missing),
         format!(
             "these states keep their own DNC list, and none is loaded: {}; numbers there can be CLEAR without it",
             missing.join(", ")

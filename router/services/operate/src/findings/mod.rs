@@ -11,6 +11,7 @@ use dnc_backup::BackupStatus;
 use dnc_core::access::Principal;
 use dnc_core::catalog::Catalog;
 use dnc_core::ids::TenantId;
+use dnc_diagnostic::Reason;
 use dnc_proto::v1;
 use jiff::civil::Date;
 
@@ -31,7 +32,7 @@ pub struct Facts<'a> {
     /// The state of this router's backup location.
     pub backup: &'a BackupStatus,
     /// The webhooks of all tenants, and whether each is abandoned: no router runs its delivery, or one has paused it after a day of failures.
-    pub webhooks: &'a [(TenantId, v1::Webhook, bool)],
+    pub webhooks: &'a [(TenantId, v1::Webhook)],
     /// The cluster's date.
     pub today: Date,
     /// Its time, in milliseconds since 1970.
@@ -50,7 +51,7 @@ enum Severity {
 
 struct Finding {
     severity: Severity,
-    code: &'static str,
+    reason: Reason,
     message: String,
     fix: String,
     tenant: Option<TenantId>,
@@ -81,8 +82,8 @@ fn days(count: i64) -> String {
 }
 
 impl Finding {
-    fn new(severity: Severity, code: &'static str, message: impl Into<String>, fix: impl Into<String>) -> Self {
-        Self { severity, code, message: message.into(), fix: fix.into(), tenant: None, subject: String::new() }
+    fn new(severity: Severity, reason: Reason, message: impl Into<String>, fix: impl Into<String>) -> Self {
+        Self { severity, reason, message: message.into(), fix: fix.into(), tenant: None, subject: String::new() }
     }
 
     fn about(self, tenant: Option<TenantId>, subject: &str) -> Self {
@@ -96,10 +97,11 @@ impl Finding {
             Severity::Info => "info",
         };
         let tenant = self.tenant.and_then(|id| catalog.tenants.get(&id)).map(|tenant| tenant.name.clone());
-        let Finding { code, message, fix, subject, .. } = self;
+        let Finding { reason, message, fix, subject, .. } = self;
         v1::Finding {
             severity: severity.into(),
-            code: code.into(),
+            code: reason.code,
+            params: reason.params,
             message,
             fix,
             tenant: tenant.unwrap_or_default(),

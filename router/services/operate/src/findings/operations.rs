@@ -1,5 +1,6 @@
 //! Findings about the cluster, its certificates, the audit archive and backups. Only cluster-wide keys see the details.
 
+use dnc_diagnostic::reason;
 use dnc_proto::v1;
 
 use super::Severity::{Critical, Info, Warning};
@@ -15,9 +16,9 @@ const MAX_ARCHIVE_LAG_MS: i64 = 600_000;
 pub fn all(facts: &Facts<'_>) -> Vec<Finding> {
     let problem = |problem: &v1::ClusterProblem| {
         let (severity, code) = match problem.severity.as_str() {
-            "down" => (Critical, "cluster_down"),
-            "degraded" => (Critical, "cluster_degraded"),
-            _ => (Info, "cluster_notice"),
+            "down" => (Critical, reason!("cluster_down", cause = problem.code)),
+            "degraded" => (Critical, reason!("cluster_degraded", cause = problem.code)),
+            _ => (Info, reason!("cluster_notice", cause = problem.code)),
         };
         Finding::new(severity, code, &problem.what, &problem.advice)
     };
@@ -32,7 +33,7 @@ pub fn all(facts: &Facts<'_>) -> Vec<Finding> {
 pub fn outage(facts: &Facts<'_>) -> Option<Finding> {
     facts.problems.iter().any(|problem| problem.severity == "down").then(|| {
         let message = "the service has an outage: some checks return UNKNOWN, and some changes may fail";
-        Finding::new(Critical, "cluster_down", message, "contact the operator of the service")
+        Finding::new(Critical, reason!("cluster_down"), message, "contact the operator of the service")
     })
 }
 
@@ -42,15 +43,19 @@ fn predecessor(facts: &Facts<'_>) -> Option<Finding> {
             cluster: the router is not ready, and rejects lists and settings";
         let fix = "make audit.place readable and writable (see the router's log); or restore: dnc backup restore LOCATION --latest \
             --with-keys";
-        Finding::new(Critical, "archive_unreachable", message, fix)
+        Finding::new(Critical, reason!("archive_unreachable"), message, fix)
     })
 }
 
 fn certificate(member: &v1::ClusterMember, now_ms: u64) -> Option<Finding> {
     let ends_ms = u64::try_from(member.certificate_ends_at.as_ref()?.seconds).ok()? * 1_000;
     let (severity, code, verb) = match ends_ms.checked_sub(now_ms) {
-        None => (Critical, "certificate_expired", "expired"),
-        Some(..CERTIFICATE_NOTICE_MS) => (Warning, "certificate_expiring", "expires"),
+        None => (Critical, reason!("certificate_expired", address = member.address), "expired"),
+        Some(..CERTIFICATE_NOTICE_MS) => (
+            Warning,
+            reason!("certificate_expiring", address = member.address, expires_at = dnc_clock::time(ends_ms)),
+            "expires",
+        ),
         Some(_) => return None,
     };
     let message =
@@ -68,7 +73,7 @@ fn archive(status: &v1::AuditStatus, now_ms: u64) -> Option<Finding> {
             let message = "there is no audit log, so checks and changes leave no evidence";
             return Some(Finding::new(
                 Warning,
-                "audit_off",
+                reason!("audit_off"),
                 message,
                 "set audit.place and audit.key_file on the routers",
             ));
@@ -79,7 +84,7 @@ fn archive(status: &v1::AuditStatus, now_ms: u64) -> Option<Finding> {
     let message = format!("audit records are not being {}: {why}", if status.open { "archived" } else { "written" });
     Some(Finding::new(
         Critical,
-        "archive_failing",
+        reason!("archive_failing"),
         message,
         "check the routers' audit settings and their access to the archive: dnc audit status",
     ))
@@ -91,7 +96,7 @@ fn backups(facts: &Facts<'_>) -> Vec<Finding> {
         let message = "this router has no backup location; if no router has one, losing the cluster loses all opt-outs";
         return vec![Finding::new(
             Warning,
-            "backup_off",
+            reason!("backup_off"),
             message,
             "set backup.place on the routers (dnc dev: --backup-place)",
         )];
@@ -106,7 +111,12 @@ fn backups(facts: &Facts<'_>) -> Vec<Finding> {
             dnc_clock::time(damage.complete_through_ms)
         );
         let fix = "create a full backup in backup.place: dnc backup create LOCATION; then check that storage";
-        found.push(Finding::new(Critical, "backup_corrupt", message, fix));
+        found.push(Finding::new(
+            Critical,
+            reason!("backup_corrupt", complete_through = dnc_clock::time(damage.complete_through_ms)),
+            message,
+            fix,
+        ));
     } else if let Some(lag_ms) = status.lag_ms(facts.now_ms).filter(|lag_ms| *lag_ms > MAX_BACKUP_LAG_MS) {
         let why = problem.map(|why| format!(" ({why})")).unwrap_or_default();
         let message = match status.recovery_point_ms {
@@ -117,11 +127,11 @@ fn backups(facts: &Facts<'_>) -> Vec<Finding> {
             ),
             None => format!("the backup location has no usable backup of this cluster{why}"),
         };
-        found.push(Finding::new(Critical, "backup_lag", message, fix));
+        found.push(Finding::new(Critical, reason!("backup_lag", seconds = lag_ms / 1_000), message, fix));
     } else if let Some(why) = problem {
         found.push(Finding::new(
             Warning,
-            "backup_failing",
+            reason!("backup_failing"),
             format!("writing to the backup location failed: {why}"),
             fix,
         ));
@@ -131,7 +141,7 @@ fn backups(facts: &Facts<'_>) -> Vec<Finding> {
     if !others.is_empty() {
         let message = format!("the backup location also has backups of cluster {}", others.join(", "));
         let fix = "if this cluster replaces that one, restore it before you load anything: dnc backup restore LOCATION --latest --with-keys";
-        found.push(Finding::new(Warning, "other_cluster_backups", message, fix));
+        found.push(Finding::new(Warning, reason!("other_cluster_backups", cluster_ids = others), message, fix));
     }
     found
 }

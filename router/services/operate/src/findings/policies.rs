@@ -4,6 +4,7 @@ use dnc_core::ids::TenantId;
 use dnc_core::policy::Mode;
 use dnc_core::registry::{Registry, RegistryKind};
 use dnc_core::tenant::{DEFAULT_TENANT_ID, Tenant};
+use dnc_diagnostic::reason;
 
 use super::Severity::Warning;
 use super::lists::load;
@@ -18,7 +19,12 @@ pub fn line_type(facts: &Facts<'_>, registry: &Registry) -> Option<Finding> {
     (late > 0).then(|| {
         let message =
             format!("the list in registry {} expired {} ago: landlines count as wireless", registry.name, days(late));
-        Finding::new(Warning, "line_type_expired", message, format!("load a newer list: {}", load(registry)))
+        Finding::new(
+            Warning,
+            reason!("line_type_expired", registry = registry.name, days_left = -late),
+            message,
+            format!("load a newer list: {}", load(registry)),
+        )
     })
 }
 
@@ -34,7 +40,10 @@ pub fn closures(facts: &Facts<'_>, only: Option<TenantId>) -> Vec<Finding> {
             tenant.name
         );
         let fix = format!("dnc policy set --hours enforce --tenant {}", tenant.name);
-        Some(Finding::new(Warning, "closure_not_enforced", message, fix).about(Some(tenant.id), &place.to_string()))
+        Some(
+            Finding::new(Warning, reason!("closure_not_enforced", place = place.to_string()), message, fix)
+                .about(Some(tenant.id), &place.to_string()),
+        )
     };
     facts
         .catalog

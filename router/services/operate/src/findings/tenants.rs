@@ -3,6 +3,7 @@
 use dnc_core::access::{KeyRecord, Permission, Principal};
 use dnc_core::ids::TenantId;
 use dnc_core::tenant::{DEFAULT_TENANT_ID, Tenant};
+use dnc_diagnostic::reason;
 use dnc_proto::v1;
 
 use super::Severity::{Critical, Info, Warning};
@@ -25,9 +26,9 @@ pub fn all(facts: &Facts<'_>, by: &Principal) -> Vec<Finding> {
     for tenant in facts.catalog.tenants.values().filter(|tenant| is_visible(Some(tenant.id))) {
         found.extend(settings(facts, tenant, by.tenant.is_some(), &flag(tenant.id)));
     }
-    for (tenant, webhook, is_abandoned) in facts.webhooks.iter().filter(|(tenant, ..)| is_visible(Some(*tenant))) {
+    for (tenant, webhook) in facts.webhooks.iter().filter(|(tenant, ..)| is_visible(Some(*tenant))) {
         found.extend(
-            of_webhook(webhook, *is_abandoned, facts.now_ms, &flag(*tenant))
+            of_webhook(webhook, facts.now_ms, &flag(*tenant))
                 .into_iter()
                 .map(|finding| finding.about(Some(*tenant), &webhook.name)),
         );
@@ -45,7 +46,7 @@ fn settings(facts: &Facts<'_>, tenant: &Tenant, is_own: bool, flag: &str) -> Vec
         let message = format!("tenant {} is suspended: its checks are rejected", tenant.name);
         let fix = format!("an administrator can resume it: dnc tenant update {} --resume", tenant.name);
         found.push(
-            Finding::new(if is_own { Critical } else { Info }, "tenant_suspended", message, fix)
+            Finding::new(if is_own { Critical } else { Info }, reason!("tenant_suspended"), message, fix)
                 .about(Some(tenant.id), ""),
         );
     }
@@ -58,7 +59,7 @@ fn settings(facts: &Facts<'_>, tenant: &Tenant, is_own: bool, flag: &str) -> Vec
         found.push(
             Finding::new(
                 Warning,
-                "rollout_not_enforced",
+                reason!("rollout_not_enforced", registry = name, stage = stage.to_string()),
                 message,
                 format!("enforce it: dnc rollout set {name} enforce{flag}"),
             )
@@ -81,13 +82,18 @@ fn expiring(keys: Vec<&KeyRecord>, now_ms: u64) -> Vec<Finding> {
             key.id,
             dnc_clock::time(key.expires_ms.unwrap_or(now_ms))
         );
-        Finding::new(Warning, "key_expiring", message, format!("replace it: dnc key rotate {}", key.id))
-            .about(key.tenant, &key.name)
+        Finding::new(
+            Warning,
+            reason!("key_expiring", key = key.id.to_string()),
+            message,
+            format!("replace it: dnc key rotate {}", key.id),
+        )
+        .about(key.tenant, &key.name)
     };
     ending.into_iter().filter(|key| !succeeded.contains(&identity(key))).map(finding).collect()
 }
 
-fn of_webhook(webhook: &v1::Webhook, is_abandoned: bool, now_ms: u64, flag: &str) -> Vec<Finding> {
+fn of_webhook(webhook: &v1::Webhook, now_ms: u64, flag: &str) -> Vec<Finding> {
     let (name, mut found) = (&webhook.name, Vec::new());
     let mut add = |applies: bool, severity, code, what: String, fix: String| {
         found.extend(applies.then(|| Finding::new(severity, code, format!("webhook {name} {what}"), fix)));
@@ -95,24 +101,33 @@ fn of_webhook(webhook: &v1::Webhook, is_abandoned: bool, now_ms: u64, flag: &str
     let ms = |time: &str| dnc_optouts::suppress::time("time", time).ok();
     let log = format!("see why with dnc webhook log {name}{flag}");
     let what = format!("has been failing since {}: its events are not delivered", webhook.failing_since);
-    let (code, fix) = if is_abandoned {
-        ("webhook_stalled", format!("no router runs its delivery; see why with dnc webhook list{flag}"))
+    let (code, fix) = if matches!(&*webhook.problem_code, "no_router" | "cannot_start") {
+        (
+            reason!("webhook_stalled", webhook = name),
+            format!("no router runs its delivery; see why with dnc webhook list{flag}"),
+        )
     } else {
-        ("webhook_failing", format!("{log}, and fix the receiver"))
+        (reason!("webhook_failing", webhook = name), format!("{log}, and fix the receiver"))
     };
     add(webhook.state == "failing", Critical, code, what, fix);
     let resume = format!("resume it: dnc webhook resume {name}{flag}");
-    let (severity, what, fix) = if is_abandoned {
+    let (severity, what, fix) = if webhook.problem_code == "gave_up" {
         (Critical, "was paused after failing for a day", format!("{log}, fix the receiver, and {resume}"))
     } else {
         (Warning, "is paused", resume)
     };
-    add(webhook.state == "paused", severity, "webhook_paused", format!("{what}: its events are not delivered"), fix);
+    add(
+        webhook.state == "paused",
+        severity,
+        reason!("webhook_paused", webhook = name),
+        format!("{what}: its events are not delivered"),
+        fix,
+    );
     let what = format!("has parked events that its receiver rejects: {}", webhook.parked);
     add(
         webhook.parked > 0,
         Warning,
-        "webhook_parked",
+        reason!("webhook_parked", webhook = name, count = webhook.parked),
         what,
         format!("{log}; fix the receiver, or use dnc webhook skip {name} EVENT_ID{flag}"),
     );
@@ -120,7 +135,7 @@ fn of_webhook(webhook: &v1::Webhook, is_abandoned: bool, now_ms: u64, flag: &str
     add(
         !webhook.missed_events_at.is_empty(),
         Critical,
-        "webhook_missed_events",
+        reason!("webhook_missed_events", webhook = name),
         what,
         format!("send them all again: dnc webhook resync {name}{flag}"),
     );
@@ -130,13 +145,19 @@ fn of_webhook(webhook: &v1::Webhook, is_abandoned: bool, now_ms: u64, flag: &str
     add(
         is_behind,
         Warning,
-        "webhook_backlog",
+        reason!("webhook_backlog", webhook = name),
         what,
         "wait, or make the receiver faster; new single opt-outs go first".into(),
     );
     let is_refusing = ms(&webhook.last_refusal_at).is_some_and(|at_ms| at_ms + DAY_MS > now_ms)
         && ms(&webhook.last_refusal_at) >= ms(&webhook.last_message_at);
     let what = format!("rejected its last request at {}, so opt-outs may be lost", webhook.last_refusal_at);
-    add(is_refusing, Warning, "inbound_refused", what, format!("see why with dnc webhook list{flag}"));
+    add(
+        is_refusing,
+        Warning,
+        reason!("inbound_refused", webhook = name),
+        what,
+        format!("see why with dnc webhook list{flag}"),
+    );
     found
 }

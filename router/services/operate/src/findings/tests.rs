@@ -100,7 +100,7 @@ fn a_tenant_sees_only_its_own_findings_and_keys_need_their_permission() {
     catalog.apply(key(1, 3));
     let problems =
         [v1::ClusterProblem { severity: "down".into(), what: "node 3 at 10.0.0.3".into(), ..Default::default() }];
-    let webhooks = [(DEFAULT_TENANT_ID, v1::Webhook { state: "failing".into(), ..Default::default() }, false)];
+    let webhooks = [(DEFAULT_TENANT_ID, v1::Webhook { state: "failing".into(), ..Default::default() })];
     let all = Facts { problems: &problems, webhooks: &webhooks, ..facts(&catalog, &backup) };
     assert_eq!(codes(&all, Some(2), Role::Admin), ["critical cluster_down", "warning key_expiring"]);
     assert_eq!(codes(&all, Some(2), Role::Compliance), ["critical cluster_down"]);
@@ -130,7 +130,7 @@ fn a_corrupt_change_log_is_critical_and_counts_as_lag() {
 fn a_fix_names_the_tenant_for_a_cluster_wide_key_only() {
     let (catalog, backup) = (loaded(), backed_up(0));
     let paused = v1::Webhook { name: "crm".into(), state: "paused".into(), ..Default::default() };
-    let webhooks = [(DEFAULT_TENANT_ID, paused.clone(), false), (TenantId(2), paused, false)];
+    let webhooks = [(DEFAULT_TENANT_ID, paused.clone()), (TenantId(2), paused)];
     let fixes = |tenant| -> Vec<String> {
         let by = Principal { tenant, ..Principal::admin("tests") };
         let found = list(&Facts { webhooks: &webhooks, ..facts(&catalog, &backup) }, &by).findings;
@@ -144,13 +144,13 @@ fn a_fix_names_the_tenant_for_a_cluster_wide_key_only() {
 #[test]
 fn a_webhook_is_critical_when_its_failures_pause_it_or_no_router_delivers_it() {
     let (catalog, backup) = (loaded(), backed_up(0));
-    for (state, is_abandoned, expected) in [
-        ("paused", true, "critical webhook_paused"),
-        ("paused", false, "warning webhook_paused"),
-        ("failing", true, "critical webhook_stalled"),
+    for (state, problem_code, expected) in [
+        ("paused", "gave_up", "critical webhook_paused"),
+        ("paused", "paused", "warning webhook_paused"),
+        ("failing", "no_router", "critical webhook_stalled"),
     ] {
-        let webhook = v1::Webhook { state: state.into(), ..Default::default() };
-        let webhooks = [(DEFAULT_TENANT_ID, webhook, is_abandoned)];
+        let webhook = v1::Webhook { state: state.into(), problem_code: problem_code.into(), ..Default::default() };
+        let webhooks = [(DEFAULT_TENANT_ID, webhook)];
         let found = codes(&Facts { webhooks: &webhooks, ..facts(&catalog, &backup) }, None, Role::Reader);
         assert!(found.iter().any(|code| code == expected), "{found:?}");
     }

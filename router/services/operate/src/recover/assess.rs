@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use dnc_core::catalog::Survivor;
 use dnc_core::ids::{NodeId, Position, ShardId};
 use dnc_core::moving::recover::{self, Outcome, Replica, Standing};
-use dnc_proto::internal as wire;
-use dnc_proto::v1;
+use dnc_diagnostic::{Diagnostic, reason};
+use dnc_proto::{internal as wire, v1};
 
 use super::super::overview::count;
 use super::super::snapshot::{ClusterSnapshot, Shard};
@@ -95,23 +95,24 @@ impl Assessment {
             error: picture.answer(*node).err().unwrap_or_default().to_owned(),
             other_replicas: count(picture.held_by(*node).filter(|(shard, _)| elsewhere(shard)).count()),
         };
-        let mut warnings: Vec<String> = Vec::new();
+        let mut warnings: Vec<Diagnostic> = Vec::new();
         if !shards.is_empty() {
-            warnings.extend(WARNINGS.map(str::to_owned));
+            warnings.extend(WARNINGS.map(|text| reason!("recovery_loses_data").message(text)));
             warnings.extend((!self.buried.is_empty()).then(|| {
-                format!(
+                reason!("shards_unrecoverable").message(format!(
                     "{} cannot be recovered, and the replicas on the lost nodes are abandoned too: that data \
                      stays lost even if the nodes come back",
                     names(&self.buried, &BTreeSet::new())
-                )
+                ))
             }));
-            warnings.extend(open.clone());
+            warnings.extend(open.iter().map(|text| reason!("recovery_incomplete").message(text)));
         }
         v1::RecoveryPreview {
             shards: self.from.iter().map(|survivor| left(picture, survivor)).collect(),
             refused: self.refused.clone(),
             gone: self.lost.iter().map(gone).collect(),
-            warnings,
+            warnings: dnc_diagnostic::messages(&warnings),
+            diagnostics: warnings,
             confirm: if open.is_some() { String::new() } else { names(&shards, &self.lost) },
             revision: picture.catalog.revision,
         }

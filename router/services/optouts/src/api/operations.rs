@@ -2,6 +2,7 @@
 
 use dnc_api::{Call, Result};
 use dnc_core::ids::TenantId;
+use dnc_diagnostic::reason;
 use dnc_proto::v1;
 
 use crate::OptOutsApi;
@@ -72,13 +73,16 @@ impl OptOutsApi {
         if revoked.revoked == 0 && call.principal()?.tenant.is_none() {
             let own = dnc_api::messages::tenant_name(&call.cluster.known().catalog, tenant);
             let others = self.exemptions.exempt_tenants(revoked.number).await.into_iter().filter(|name| *name != own);
-            notes.extend(
-                others.map(|name| {
-                    format!("tenant {name} has an exemption for this number; to revoke it, name that tenant")
-                }),
-            );
+            notes.extend(others.map(|name| {
+                reason!("exempt_for_other_tenant", tenant = name)
+                    .message(format!("tenant {name} has an exemption for this number; to revoke it, name that tenant"))
+            }));
         }
-        Ok(v1::RevokeExemptionResponse { notes, ..revoked.into() })
+        Ok(v1::RevokeExemptionResponse {
+            notes: dnc_diagnostic::messages(&notes),
+            diagnostics: notes,
+            ..revoked.into()
+        })
     }
 
     pub(crate) async fn list_exemptions(

@@ -6,12 +6,12 @@ use dnc_cluster::decide::{self, ChangeError, RETRIES};
 use dnc_core::catalog::{Change, Refusal};
 use dnc_core::command::{ShardCommand, ShardRefusal, ShardReply};
 use dnc_core::exemption::{Exemption, SUPERSEDED};
-use dnc_core::failure::Invalid;
-use dnc_core::failure::MAX_ID_BYTES;
+use dnc_core::failure::{Invalid, MAX_ID_BYTES};
 use dnc_core::ids::{BadRequestId, RequestId, ShardId, TenantId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::suppression::{FIXED_BYTES, MAX_TEXT, Removal};
 use dnc_core::tenant::SettingsPatch;
+use dnc_diagnostic::Diagnose;
 use dnc_proto::v1::{BulkGrantExemptionsRequest, BulkRevokeExemptionsRequest, NamedExemption};
 use tokio::time::Instant;
 
@@ -158,14 +158,14 @@ impl Exemptions {
                             Ok(id) => (answer.outcome, answer.id) = (Outcome::Acknowledged, Some(id)),
                             Err(why) => {
                                 answer.kept = u64::from(is_newer(&why));
-                                answer.outcome = Outcome::Refused(why.to_string());
+                                answer.outcome = Outcome::Refused(why.diagnostic());
                             }
                         }
                     }
                     continue;
                 }
                 Ok(ShardReply::Revoked { .. }) => Outcome::Acknowledged,
-                Ok(ShardReply::Refused(why)) => Outcome::Refused(why.to_string()),
+                Ok(ShardReply::Refused(why)) => Outcome::Refused(why.diagnostic()),
                 Ok(_) => Outcome::Unknown,
                 Err(why) => why.into(),
             };

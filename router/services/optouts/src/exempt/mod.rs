@@ -16,8 +16,7 @@ use dnc_cluster::{QueryError, SharedCluster, WriteError, can_answer};
 use dnc_core::catalog::Catalog;
 use dnc_core::command::{ShardCommand, ShardRefusal, ShardReply};
 use dnc_core::exemption::{Exemption, Ground, UnknownGround};
-use dnc_core::failure::MAX_ID_BYTES;
-use dnc_core::failure::{Failure, Invalid, Kind};
+use dnc_core::failure::{Failure, Invalid, Kind, MAX_ID_BYTES};
 use dnc_core::ids::{BadRequestId, RequestId, ShardId, TenantId};
 use dnc_core::log_key::LogKey;
 use dnc_core::number::PhoneNumber;
@@ -25,6 +24,7 @@ use dnc_core::query::{ShardAnswer, ShardQuery};
 use dnc_core::release::TENANT_ISOLATION;
 use dnc_core::scope_name;
 use dnc_core::suppression::{self, MAX_TEXT};
+use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_proto::v1;
 pub use dnc_proto::v1::{GrantExemptionRequest as Grant, RevokeExemptionRequest as Revocation};
 use jiff::civil::Date;
@@ -139,7 +139,7 @@ fn read(mut grant: Grant, id: RequestId, tenant: TenantId) -> Result<(PhoneNumbe
     let ground = ground(&grant.ground)?;
     let since: Date = grant.since.parse().map_err(|_| Invalid::new("since", "must be a date in YYYY-MM-DD format"))?;
     if since > latest_today() {
-        return Err(Invalid::new("since", "must not be in the future"));
+        return Err(Invalid::new("since", "must not be in the future").with_code("date_in_future"));
     }
     if ground.is_placeholder(since) {
         let why =
@@ -149,7 +149,8 @@ fn read(mut grant: Grant, id: RequestId, tenant: TenantId) -> Result<(PhoneNumbe
     Invalid::require("granted_by", &grant.granted_by, MAX_ID_BYTES)?;
     grant.brand = grant.brand.trim().into();
     if !grant.brand.is_empty() && scope_name::key(&grant.brand).is_none() {
-        return Err(Invalid::new("brand", "is a placeholder: name the brand, or leave it empty for all brands"));
+        return Err(Invalid::new("brand", "is a placeholder: name the brand, or leave it empty for all brands")
+            .with_code("placeholder_name"));
     }
     grant.proof_sha256.make_ascii_lowercase();
     let now_ms = clock::now_ms();
@@ -187,7 +188,7 @@ fn latest_today() -> Date {
 
 impl From<Revoked> for v1::RevokeExemptionResponse {
     fn from(revoked: Revoked) -> Self {
-        Self { revoked: revoked.revoked, phone_number: revoked.number.to_string(), notes: Vec::new() }
+        Self { revoked: revoked.revoked, phone_number: revoked.number.to_string(), ..Self::default() }
     }
 }
 
@@ -361,3 +362,18 @@ fn named(exemption_ids: &[String]) -> Result<Vec<RequestId>, Invalid> {
 mod bulk_tests;
 #[cfg(test)]
 mod tests;
+
+impl Diagnose for Error {
+    fn reason(&self) -> Reason {
+        match self {
+            Self::NotDone { request_id, .. } => reason!("write_not_applied", request_id = request_id.to_string()),
+            Self::Unknown { request_id } => reason!("outcome_unknown", request_id = request_id.to_string()),
+            Self::Invalid(why) => why.reason(),
+            Self::Refused(why) => why.reason(),
+            Self::NotReady => reason!("not_ready"),
+            Self::NotRestored => reason!("awaiting_restore"),
+            Self::Unanswered(..) => reason!("shard_unavailable"),
+            Self::Unexpected => reason!("internal"),
+        }
+    }
+}

@@ -3,6 +3,7 @@
 
 use anyhow::{Result, bail, ensure};
 use dnc_core::exemption::Ground;
+use dnc_diagnostic::reason;
 use dnc_files::plain_name;
 use dnc_proto::v1::GrantExemptionRequest;
 
@@ -60,19 +61,26 @@ pub fn of(names: &[String], asked: &ReadOptions) -> Result<Vec<Column>> {
             || Column::named(&mapping.field).is_some_and(|column| !matches!(column, Column::Ignored));
         ensure!(
             is_field,
-            "--column: the field must be one that an exemption file has, such as phone_number or purchase_date"
+            reason!("invalid_column_mapping").message(
+                "the field of a column mapping must be one that an exemption file has, such as phone_number or \
+             purchase_date"
+            )
         );
         let Some(at) = names.iter().position(|name| plain_name(name) == plain_name(&mapping.column)) else {
-            bail!("--column: the file has no column {:?}", mapping.column);
+            bail!(reason!("invalid_column_mapping").message(format!("the file has no column {:?}", mapping.column)));
         };
         plain_names[at].clone_from(&mapping.field);
     }
     ensure!(
         plain_names.iter().any(|name| PHONE.contains(&name.as_str())),
-        "{NO_HEADER}; for other names, pass --column phone_number=NAME"
+        reason!("column_missing", field = "phone_number")
+            .message(format!("{NO_HEADER}; for other names, select the phone column"))
     );
     if let Some(unknown) = asked.ignored.iter().find(|name| !plain_names.contains(&plain_name(name))) {
-        bail!("--ignore-column {unknown:?}: the file has no such column");
+        bail!(
+            reason!("ignored_column_not_found")
+                .message(format!("cannot ignore column {unknown:?}: the file has no such column"))
+        );
     }
     let is_ignored = |name: &str| !name.is_empty() && asked.ignored.iter().any(|ignored| plain_name(ignored) == name);
     let has_usual_phone = plain_names.iter().any(|name| PHONE[..2].contains(&name.as_str()) && !is_ignored(name));
@@ -95,47 +103,63 @@ pub fn of(names: &[String], asked: &ReadOptions) -> Result<Vec<Column>> {
         match Column::named(key) {
             _ if is_ignored(key) => columns.push(Column::Ignored),
             _ if phones.contains(&key.as_str()) => columns.push(Column::Phone),
-            _ if brands == 0 && COMPANY.contains(&key.as_str()) && may_have_consent => {
-                unknown.push(format!("{name:?}"))
-            }
+            _ if brands == 0 && COMPANY.contains(&key.as_str()) && may_have_consent => unknown.push(name),
             _ if brands == 0 && COMPANY.contains(&key.as_str()) => columns.push(Column::Company),
             Some(column) => columns.push(column),
             None if has_address && ["state", "billingstate", "shippingstate"].contains(&key.as_str()) => {
                 columns.push(Column::Ignored)
             }
-            None => unknown.push(format!("{name:?}")),
+            None => unknown.push(name),
         }
     }
     // Any file with an unknown column may hold consent: that column may be its date.
-    let advice = if brands == 0 {
-        ". If a column names the seller, pass --column brand=NAME instead, or each exemption counts for every brand"
-    } else {
-        ""
+    let (reason, advice) = match brands {
+        0 => (
+            reason!("unknown_columns_without_brand", columns = unknown),
+            ". If a column names the seller, read it as the brand instead, or each exemption counts for every brand",
+        ),
+        _ => (reason!("unknown_columns", columns = unknown), ""),
     };
     ensure!(
         unknown.is_empty(),
-        "unknown column {}: every row in the file gets an exemption. Delete any rows that must not be called, then \
-         delete each of these columns or skip it with --ignore-column{advice}",
-        unknown.join(", ")
+        reason.message(format!(
+            "unknown column {}: every row in the file gets an exemption. Delete any rows that must not be called, then \
+             delete or ignore each of these columns{advice}",
+            unknown.iter().map(|name| format!("{name:?}")).collect::<Vec<_>>().join(", ")
+        ))
     );
     let count = |test: fn(&Column) -> bool| columns.iter().filter(|column| test(column)).count();
-    ensure!(count(|column| matches!(column, Column::Phone)) == 1, "the file needs exactly one phone_number column");
+    ensure!(
+        count(|column| matches!(column, Column::Phone)) == 1,
+        reason!("duplicate_column").message("the file needs exactly one phone_number column")
+    );
     let is_twice = |at: usize| !plain_names[at].is_empty() && plain_names[..at].contains(&plain_names[at]);
     if let Some(at) = (0..names.len()).find(|at| is_twice(*at)) {
-        bail!("column {:?} appears twice", names[at]);
+        bail!(reason!("duplicate_column").message(format!("column {:?} appears twice", names[at])));
     }
-    ensure!(brands <= 1, "the file has more than one brand or seller column; skip the others with --ignore-column");
+    ensure!(
+        brands <= 1,
+        reason!("several_brand_columns")
+            .message("the file has more than one brand or seller column; ignore the others")
+    );
     let (has_since, bases) =
         (count(|column| matches!(column, Column::Since)) > 0, count(|column| matches!(column, Column::Basis)));
-    ensure!(bases <= 1, "the file has both a basis and a ground column; delete one");
+    ensure!(
+        bases <= 1,
+        reason!("duplicate_column").message("the file has both a basis and a ground column; delete one")
+    );
     ensure!(
         has_since || count(|column| matches!(column, Column::Day(_))) > 0,
-        "the file needs a purchase_date, inquiry_date or consent_date column, or a since column with --ground"
+        reason!("date_column_missing").message(
+            "the file needs a purchase_date, inquiry_date or consent_date column, or a since column and a basis"
+        )
     );
     ensure!(
         has_since || (bases == 0 && asked.usual.ground.is_empty()),
-        "--ground or a ground column needs a since column; purchase_date, inquiry_date and consent_date imply \
+        reason!("basis_without_date_column").message(
+            "a basis or a basis column needs a since column; purchase_date, inquiry_date and consent_date imply \
          their own basis"
+        )
     );
     Ok(columns)
 }

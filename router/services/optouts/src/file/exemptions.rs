@@ -7,6 +7,7 @@ use std::io::{Read, Seek};
 use anyhow::{Context, Result, anyhow, ensure};
 use dnc_core::exemption::Ground;
 use dnc_core::number::PhoneNumber;
+use dnc_diagnostic::{Diagnostic, reason};
 use dnc_files::spreadsheet::original;
 use dnc_files::{Dates, LineError, Options, is_placeholder_date, phone_number, table};
 use dnc_proto::v1::GrantExemptionRequest;
@@ -37,13 +38,13 @@ pub struct Contents {
     /// One for each number, ground and source.
     pub rows: Vec<Row>,
     /// The first invalid lines, and why.
-    pub first_invalid: Vec<(u64, String)>,
+    pub first_invalid: Vec<(u64, Diagnostic)>,
     /// Each column's name and meaning.
     pub columns: Vec<(String, String)>,
     /// What was skipped, and why.
-    pub notes: Vec<String>,
+    pub notes: Vec<Diagnostic>,
     /// Why the file cannot be imported. Its withdrawals can still be applied.
-    pub fault: Option<String>,
+    pub fault: Option<Diagnostic>,
     /// The numbers on lines that cannot be read.
     pub unreadable: BTreeSet<PhoneNumber>,
 }
@@ -127,7 +128,8 @@ pub fn read(
 ) -> Result<Contents> {
     let layout = layout(name, &mut input, asked)?;
     input.rewind().context("an exemption file is read twice, so it cannot be a pipe")?;
-    let (mut rows, mut bad, mut first_invalid, mut notes) = (Vec::new(), 0_u64, Vec::new(), layout.notes.clone());
+    let (mut rows, mut bad, mut first_invalid, mut notes) =
+        (Vec::new(), 0_u64, Vec::new(), dnc_files::reading_notes(layout.notes.clone()));
     let (mut unreadable, mut is_header, mut undated) = (BTreeSet::new(), true, 0_u64);
     table(name, input, &layout.options, &mut |line, cells| {
         if std::mem::take(&mut is_header) {
@@ -148,38 +150,47 @@ pub fn read(
         );
         bad += 1;
         if first_invalid.len() < NAMED {
-            first_invalid.push((line, why.clone()));
+            first_invalid.push((line, reason!("invalid_row").message(&why)));
         }
         let why = format!("line {line}: {why}");
         let cell = |at: usize| cells.get(at).map_or("", String::as_str);
         rejects.add(layout.names.iter().enumerate().map(|(at, name)| (name.as_str(), cell(at))), &why);
     })?;
     if undated > 0 {
-        notes.push(format!(
+        notes.push(reason!("rows_without_date", count = undated).message(format!(
             "rows that exempt nobody because they have only a placeholder date, such as 1970-01-01: {undated}"
-        ));
+        )));
     }
     let named: Vec<String> = first_invalid.iter().map(|(line, why)| format!("line {line}: {why}")).collect();
     let more = if bad > NAMED as u64 { format!("; and {} more", bad - NAMED as u64) } else { String::new() };
     let (all, conflict) = latest(rows);
     let (over, rows): (Vec<Row>, Vec<Row>) = all.into_iter().partition(|row| row.has_ended);
-    let fault = (bad > 0).then(|| format!("nothing was sent: {}{more}", named.join("; "))).or(conflict);
+    let fault = (bad > 0)
+        .then(|| reason!("invalid_exemption_rows", count = bad).message(format!("{}{more}", named.join("; "))))
+        .or(conflict);
     // A header without rows is a quiet day, unless it would withdraw everything.
     let is_quiet = asked.only.is_none() && undated == 0;
-    let fault =
-        fault.or_else(|| (rows.is_empty() && !is_quiet).then(|| "the file contains no active exemptions".into()));
+    let fault = fault.or_else(|| {
+        (rows.is_empty() && !is_quiet).then(|| reason!("file_empty").message("the file contains no active exemptions"))
+    });
     if !over.is_empty() {
-        notes.push(format!("rows that have expired and are treated as absent: {}", over.len()));
+        notes.push(
+            reason!("rows_expired", count = over.len())
+                .message(format!("rows that have expired and are treated as absent: {}", over.len())),
+        );
     }
     for (name, _) in layout.names.iter().zip(&layout.columns).filter(|(_, column)| matches!(column, Column::Company)) {
-        notes.push(format!(
-            "column {name:?} is not used, so these exemptions count for every brand; if it names the seller, pass \
-             --column \"brand={name}\""
-        ));
+        notes.push(reason!("brand_column_unused", column = name).message(format!(
+            "column {name:?} is not used, so these exemptions count for every brand; if it names the seller, \
+             read it as the brand"
+        )));
     }
     let unbranded = rows.iter().filter(|row| row.brand().is_empty()).count();
     if unbranded > 0 && unbranded < rows.len() {
-        notes.push(format!("rows that name no brand or seller, and count for every brand: {unbranded}"));
+        notes.push(
+            reason!("rows_without_brand", count = unbranded)
+                .message(format!("rows that name no brand or seller, and count for every brand: {unbranded}")),
+        );
     }
     let named = layout.names.into_iter().zip(layout.columns).filter(|(name, _)| !name.is_empty());
     let columns = named.map(|(name, column)| (name, column.meaning().to_owned())).collect();
@@ -187,7 +198,7 @@ pub fn read(
 }
 
 /// Of several days for one number, ground and source the latest, as the cluster keeps them; and a fault if two conflict.
-fn latest(mut rows: Vec<Row>) -> (Vec<Row>, Option<String>) {
+fn latest(mut rows: Vec<Row>) -> (Vec<Row>, Option<Diagnostic>) {
     rows.sort_by(|one, other| one.about().cmp(&other.about()).then(other.since.cmp(&one.since)));
     let mut doubtful = None;
     rows.dedup_by(|row, latest| {
@@ -202,7 +213,8 @@ fn latest(mut rows: Vec<Row>) -> (Vec<Row>, Option<String>) {
     });
     rows.sort_by_key(|row| row.line);
     let conflict = |(one, other)| {
-        format!("nothing was sent: lines {one} and {other} are duplicates with different expires_at; delete one")
+        reason!("conflicting_rows", line = one, other_line = other)
+            .message(format!("lines {one} and {other} are duplicates with different expires_at; delete one"))
     };
     (rows, doubtful.map(conflict))
 }
@@ -245,7 +257,11 @@ fn exemptions(
     }
     let has_ended = one.expires_at.parse::<Timestamp>().is_ok_and(|end| end <= asked.begins);
     if has_ended && asked.only.is_none() {
-        return Err("expires_at is past or within 1 hour; to end an existing exemption, use --replace".into());
+        return Err(
+            "expires_at is past or within 1 hour; to end an existing exemption, revoke it, or import a file that \
+         replaces its source"
+                .into(),
+        );
     }
     let number = std::mem::take(&mut one.phone_number);
     let says_more = one != GrantExemptionRequest::default();
@@ -347,7 +363,7 @@ mod tests {
         };
         let said = super::read("customers.csv", std::io::Cursor::new(text), asked, &mut RejectTable::new(0))
             .map_err(|why| why.to_string())?;
-        said.fault.map_or_else(|| Ok(said.rows.into_iter().map(shown).collect()), Err)
+        said.fault.map_or_else(|| Ok(said.rows.into_iter().map(shown).collect()), |fault| Err(fault.message))
     }
 
     #[test]
@@ -359,7 +375,7 @@ mod tests {
         assert_eq!(read(text, &replacing).unwrap(), ["+12015550100 purchase 2026-05-01 crm"]);
         // Nothing would end what was said before.
         let why = read(text, &asked()).unwrap_err();
-        assert!(why.starts_with("nothing was sent: line 6: ") && why.contains("--replace"), "{why}");
+        assert!(why.starts_with("line 6: ") && why.contains("replaces its source"), "{why}");
     }
 
     #[test]
@@ -408,7 +424,7 @@ mod tests {
         for name in ["Status", "may_call", "opt-in", "last contact date", "mobile", "phone 2"] {
             let text = format!("phone,purchase_date,{name}\n2015550100,2026-05-01,yes\n");
             let why = read(&text, &asked()).unwrap_err();
-            assert!(why.contains(name) && why.contains("--ignore-column"), "{why}");
+            assert!(why.contains(name) && why.contains("ignore each"), "{why}");
             let told = ReadOptions { ignored: vec![name.to_uppercase()], ..asked() };
             assert_eq!(read(&text, &told).unwrap().len(), 1);
         }
@@ -440,7 +456,7 @@ mod tests {
     #[test]
     fn columns_of_other_names_are_read_if_they_are_mapped() {
         let text = "Primary,Closed\n2015550100,2026-05-01\n";
-        assert!(read(text, &asked()).unwrap_err().contains("--column"));
+        assert!(read(text, &asked()).unwrap_err().contains("select the phone column"));
         let mappings = ["phone_number=primary", "purchase_date=Closed"].map(|text| text.parse().unwrap()).into();
         assert_eq!(read(text, &ReadOptions { mappings, ..asked() }).unwrap(), ["+12015550100 purchase 2026-05-01 crm"]);
     }
@@ -453,7 +469,7 @@ mod tests {
     fn a_company_column_of_a_consent_file_needs_a_decision() {
         let text = "phone,consent_date,Company\n2015550100,2026-05-01,Acme\n";
         let why = read(text, &asked()).unwrap_err();
-        assert!(why.contains("unknown column \"Company\": every row") && why.contains("--column brand="), "{why}");
+        assert!(why.contains("unknown column \"Company\": every row") && why.contains("read it as the brand"), "{why}");
         assert!(read("phone,since,basis,Company Name\n2015550100,2026-05-01,consent,Acme\n", &asked()).is_err());
         let mapped = ReadOptions { mappings: vec!["brand=Company".parse().unwrap()], ..asked() };
         assert_eq!(contents(text, &mapped).rows[0].brand(), "Acme");
@@ -473,7 +489,7 @@ mod tests {
 
     #[test]
     fn any_unknown_column_may_be_the_brand_unless_the_file_has_one() {
-        let is_advised = |header: &str| read(header, &asked()).unwrap_err().contains("--column brand=NAME");
+        let is_advised = |header: &str| read(header, &asked()).unwrap_err().contains("read it as the brand");
         assert!(is_advised("Phone,Advertiser,Consent Date\n"));
         assert!(is_advised("Phone,Advertiser,Signed\n"));
         assert!(!is_advised("Phone,Advertiser,Brand,Consent Date\n"));
@@ -481,8 +497,8 @@ mod tests {
 
     #[test]
     fn exemptions_that_may_be_meant_for_one_brand_but_count_for_all_are_noted() {
-        let notes = |text: &str| contents(text, &asked()).notes.concat();
-        assert!(notes("phone,purchase_date,Company\n2015550100,2026-05-01,Acme\n").contains("\"brand=Company\""));
+        let notes = |text: &str| dnc_diagnostic::messages(&contents(text, &asked()).notes).concat();
+        assert!(notes("phone,purchase_date,Company\n2015550100,2026-05-01,Acme\n").contains("\"Company\" is not used"));
         let partly = "phone,consent_date,Seller\n2015550100,2026-05-01,Acme\n2015550101,2026-05-01,\n";
         assert!(notes(partly).contains("name no brand or seller, and count for every brand: 1"));
     }
@@ -514,7 +530,7 @@ mod tests {
         ] {
             let text = format!("phone,purchase_date,expires_at,\n2015550102,2026-05-01,,\n\n{line}\n");
             let why = read(&text, &asked()).expect_err(line);
-            assert!(why.starts_with("nothing was sent: line 4: "), "{line}: {why}");
+            assert!(why.starts_with("line 4: "), "{line}: {why}");
         }
         let other = ReadOptions { only: Some("shop".into()), ..asked() };
         assert!(read("phone,purchase_date,source\n2015550100,2026-05-01,fair\n", &other).is_err());

@@ -7,6 +7,7 @@ use dnc_core::failure::MAX_ID_BYTES;
 use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::place::Place;
 use dnc_core::suppression::MAX_TEXT;
+use dnc_diagnostic::{Diagnostic, reason};
 use dnc_files::spreadsheet::original;
 use dnc_files::{Dates, LineError, is_placeholder_date, plain_name};
 
@@ -99,7 +100,10 @@ impl Fields {
         }
         for mapping in &mappings {
             let Some((field, ..)) = NAMES.iter().find(|(_, own, _)| plain_name(own) == mapping.field) else {
-                bail!("--column: the field must be one of {}", NAMES.map(|(_, own, _)| own).join(", "));
+                bail!(reason!("invalid_column_mapping").message(format!(
+                    "the field of a column mapping must be one of {}",
+                    NAMES.map(|(_, own, _)| own).join(", ")
+                )));
             };
             columns.insert(plain_name(&mapping.column), (*field, Match::Mapped));
         }
@@ -200,29 +204,34 @@ impl Fields {
     }
 
     /// Ends the first pass. Returns warnings.
-    pub(super) fn conclude(&mut self) -> Result<Vec<String>> {
+    pub(super) fn conclude(&mut self) -> Result<Vec<Diagnostic>> {
         let has = |column: &str| self.headers.iter().any(|header| plain_name(header) == plain_name(column));
         if let Some(missing) = self.mappings.iter().find(|it| !self.headers.is_empty() && !has(&it.column)) {
-            bail!("--column: the file has no column {:?}", missing.column);
+            bail!(reason!("invalid_column_mapping").message(format!("the file has no column {:?}", missing.column)));
         }
         self.dates = Dates::of(self.seen_dates.keys().map(String::as_bytes));
         let mut warnings = Vec::new();
         let is_ambiguous = |text: &String| self.dates.timestamp(text.trim()) == Err(LineError::DayOrMonth);
         let has_ambiguous = self.seen_dates.keys().any(is_ambiguous);
         if has_ambiguous && self.us_majority > 0 && self.dates.prefer_month_first() {
-            warnings.push("request dates are read with the month first, as in the US; otherwise use YYYY-MM-DD".into());
+            warnings.push(
+                reason!("month_first")
+                    .message("request dates are read with the month first, as in the US; otherwise use YYYY-MM-DD"),
+            );
         }
         let unread: u64 =
             self.seen_dates.iter().filter(|(text, _)| self.request_date(text).is_none()).map(|(_, count)| count).sum();
         if unread > 0 {
-            warnings.push(format!(
+            warnings.push(reason!("request_dates_invalid", count = unread).message(format!(
                 "{unread} request dates are invalid, in the future, or ambiguous in day and month, so these opt-outs are \
                  dated today and keep the text in the custom field {UNREAD_DATE}; use YYYY-MM-DD"
-            ));
+            )));
         }
         if self.shortened > 0 {
-            warnings
-                .push(format!("{} names, notes or other cells are too long and are stored shortened", self.shortened));
+            warnings.push(reason!("values_shortened", count = self.shortened).message(format!(
+                "{} names, notes or other cells are too long and are stored shortened",
+                self.shortened
+            )));
         }
         let is_date = |name: &&String| {
             let is_named_so = ["date", "time", "created"].iter().any(|word| plain_name(name).contains(word));
@@ -230,10 +239,9 @@ impl Fields {
         };
         let has_date = !self.seen_dates.is_empty() || !self.usual.requested_at.is_empty();
         if let Some(name) = self.headers.iter().find(is_date).filter(|_| !has_date) {
-            warnings.push(format!(
-                "these opt-outs are dated today; if column {name:?} has the date of the request, pass --column \
-                 \"requested_at={name}\""
-            ));
+            warnings.push(reason!("date_column_unused", column = name).message(format!(
+                "these opt-outs are dated today; if column {name:?} has the date of the request, select it"
+            )));
         }
         Ok(warnings)
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use anyhow::Result;
 use dnc_core::number::{NumberError, PhoneNumber};
+use dnc_diagnostic::{Diagnose, Diagnostic, Reason, reason};
 use dnc_files::{FileRow, LineError, Options, ReadAs};
 
 use super::{Fields, NAMED, RejectTable};
@@ -38,7 +39,7 @@ pub struct Survey {
     /// How many of them are invalid.
     pub invalid: u64,
     /// The first invalid lines, and why.
-    pub first_invalid: Vec<(u64, String)>,
+    pub first_invalid: Vec<(u64, Diagnostic)>,
     /// Bytes in the cells of its longest row.
     pub longest: usize,
     /// Each column's name and meaning.
@@ -46,7 +47,7 @@ pub struct Survey {
     /// How each table was read.
     pub read_as: Vec<String>,
     /// What is stored differently from what the file says.
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Diagnostic>,
 }
 
 impl Line {
@@ -93,10 +94,12 @@ pub fn survey(
     let tables = read(name, input, options, &mut |line| {
         survey.numbers += 1;
         survey.longest = survey.longest.max(line.cells.iter().map(|(_, text)| text.len()).sum());
-        let why = line.number.err().map(|why| why.to_string());
-        let Some(why) = why.or_else(|| fields.as_mut()?.examine(&line)) else { return Ok(()) };
+        let why = line.number.err().map(|why| why.diagnostic());
+        let Some(why) = why.or_else(|| Some(reason!("invalid_row").message(fields.as_mut()?.examine(&line)?))) else {
+            return Ok(());
+        };
         survey.invalid += 1;
-        reject(&line, &why)?;
+        reject(&line, &why.message)?;
         if survey.first_invalid.len() < NAMED {
             survey.first_invalid.push((line.line, why));
         }
@@ -117,14 +120,25 @@ pub fn survey(
 
 impl Survey {
     /// Why the file is rejected unless invalid lines may be skipped.
-    pub fn fault(&self) -> Option<String> {
+    pub fn fault(&self) -> Option<Diagnostic> {
         let mut named: Vec<String> =
             self.first_invalid.iter().map(|(line, why)| format!("line {line}: {why}")).collect();
         let more = self.invalid - named.len() as u64;
         named.extend((more > 0).then(|| format!("and {more} more")));
         (self.invalid > 0).then(|| {
-            format!("nothing was sent; fix the invalid lines, or pass --partial to skip them: {}", named.join("; "))
+            reason!("invalid_opt_out_rows", count = self.invalid, cause = self.first_invalid[0].1.code).message(
+                format!("nothing was sent; fix the invalid lines, or choose to skip them: {}", named.join("; ")),
+            )
         })
+    }
+}
+
+impl Diagnose for NoNumber {
+    fn reason(&self) -> Reason {
+        match self {
+            Self::Unread(why) => why.reason(),
+            Self::Undialable(..) => reason!("invalid_number"),
+        }
     }
 }
 
@@ -198,14 +212,18 @@ mod tests {
     #[test]
     fn a_column_of_dates_that_is_not_used_is_named_whatever_it_is_called() {
         let (survey, _) = items("Phone,Asked on\n2015550100,3/4/2020\n", &[]).unwrap();
-        assert!(survey.warnings.concat().contains("requested_at=Asked on"), "{:?}", survey.warnings);
+        assert!(
+            survey.warnings[0].reason() == reason!("date_column_unused", column = "Asked on"),
+            "{:?}",
+            survey.warnings
+        );
     }
 
     #[test]
     fn ambiguous_dates_of_us_numbers_have_the_month_first_unless_the_file_shows_otherwise() {
         let (survey, alone) = items("Phone,Request Date\n2015550100,3/4/2019\n", &[]).unwrap();
         assert_eq!(alone[0].requested_at, "2019-03-04T00:00:00Z");
-        assert!(survey.warnings.len() == 1 && survey.warnings[0].contains("month first"), "{survey:?}");
+        assert!(survey.warnings.len() == 1 && survey.warnings[0].code == "month_first", "{survey:?}");
         let (survey, both) = items("Phone,Request Date\n2015550100,3/4/2019\n2015550101,25/4/2019\n", &[]).unwrap();
         assert_eq!((both[0].requested_at.as_str(), survey.warnings.len()), ("2019-04-03T00:00:00Z", 0));
     }
@@ -214,7 +232,10 @@ mod tests {
     fn a_date_that_cannot_be_read_blocks_no_opt_out_and_is_reported() {
         // Canadians write the day or the month first.
         let (survey, items) = items("phone,opt_out_date\n4165550100,3/4/2020\n4165550101,2099-01-01\n", &[]).unwrap();
-        assert!(survey.invalid == 0 && survey.warnings[0].starts_with("2 request dates"), "{survey:?}");
+        assert!(
+            survey.invalid == 0 && survey.warnings[0].reason() == reason!("request_dates_invalid", count = 2),
+            "{survey:?}"
+        );
         assert_eq!((items[0].requested_at.as_str(), items[0].metadata["requested_at_text"].as_str()), ("", "3/4/2020"));
     }
 
@@ -222,7 +243,10 @@ mod tests {
     fn a_date_of_unknown_meaning_is_used_only_if_it_is_mapped() {
         let text = "phone,Date Added\n2015550100,2020-03-04\n";
         let (survey, unmapped) = items(text, &[]).unwrap();
-        assert!(unmapped[0].requested_at.is_empty() && survey.warnings[0].contains("requested_at=Date Added"));
+        assert!(
+            unmapped[0].requested_at.is_empty()
+                && survey.warnings[0].reason() == reason!("date_column_unused", column = "Date Added")
+        );
         assert_eq!(items(text, &["requested_at=date added"]).unwrap().1[0].requested_at, "2020-03-04T00:00:00Z");
         assert!(items(text, &["requested_at=When"]).is_err() && items(text, &["when=Date Added"]).is_err());
     }
@@ -233,7 +257,7 @@ mod tests {
             "Phone,Origin,Expires At\n2015550100,Inbound call,\n2015550101,,2026-01-01T00:00:00Z\n2012115501,,\n";
         let fault = items(text, &[]).unwrap().0.fault().unwrap();
         for part in ["line 2: origin", "line 3: expires_at", "line 4: not a North American exchange"] {
-            assert!(fault.contains(part), "{fault}");
+            assert!(fault.message.contains(part), "{fault}");
         }
     }
 

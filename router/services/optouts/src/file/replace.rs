@@ -7,6 +7,7 @@ use anyhow::{Context, Result, ensure};
 use dnc_core::digits::thousands;
 use dnc_core::exemption::Ground;
 use dnc_core::number::PhoneNumber;
+use dnc_diagnostic::{Diagnose, Diagnostic, reason};
 use dnc_proto::v1::{
     BulkRevokeExemptionsRequest, Exemption, NamedExemption, SearchExemptionsRequest, SearchExemptionsResponse,
 };
@@ -130,15 +131,15 @@ impl LeftOut {
         self.ending.len() as u64
     }
 
-    /// What stays exempt if the file is rejected.
-    pub fn warning(&self) -> String {
+    /// The error for a file with this fault. It warns of the exemptions that stay in force.
+    pub fn rejection(&self, fault: &Diagnostic) -> Diagnostic {
         match self.count() {
-            0 => String::new(),
-            count => format!(
-                "\nWARNING: {} exemptions that this file withdraws are STILL IN FORCE, so those numbers can still be CLEAR. If the file is \
-                 complete, apply only the withdrawals: run the same command with --withdrawals-only",
+            0 => fault.reason().message(format!("nothing was sent: {fault}")),
+            count => reason!("withdrawals_not_applied", count, cause = fault.code).message(format!(
+                "nothing was sent: {fault}\nWARNING: {} exemptions that this file withdraws are STILL IN FORCE, so those \
+                 numbers can still be CLEAR. If the file is complete, apply only the withdrawals",
                 thousands(count)
-            ),
+            )),
         }
     }
 
@@ -190,6 +191,11 @@ impl LeftOut {
         }
         Ok(self.count())
     }
+}
+
+/// The fault of a file about which [`LeftOut::doubt`] has a doubt.
+pub fn suspicious(doubt: String) -> Diagnostic {
+    reason!("replacement_suspicious").message(format!("{doubt}; force the import if this is intended"))
 }
 
 #[cfg(test)]

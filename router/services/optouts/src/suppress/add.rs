@@ -5,6 +5,7 @@ use dnc_core::command::{self, ShardCommand, ShardReply};
 use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::release::TENANT_ISOLATION;
+use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proto::v1;
 
 use super::target::{named, open};
@@ -23,7 +24,7 @@ pub struct Added {
     /// Exemptions of the number that it ended.
     pub exemptions_ended: u64,
     /// A warning about its scope or date.
-    pub note: Option<&'static str>,
+    pub note: Option<Diagnostic>,
 }
 
 impl From<Added> for v1::AddSuppressionResponse {
@@ -33,7 +34,8 @@ impl From<Added> for v1::AddSuppressionResponse {
             phone_number: added.number.to_string(),
             registry: added.registry,
             exemptions_ended: added.exemptions_ended,
-            notes: added.note.into_iter().map(Into::into).collect(),
+            notes: dnc_diagnostic::messages(&added.note),
+            diagnostics: added.note.into_iter().collect(),
         }
     }
 }
@@ -59,10 +61,10 @@ impl Suppressions {
     }
 
     /// A warning if a request date was given and the cluster cannot store it yet.
-    pub(super) async fn date_note(&self, has_date: bool) -> Option<&'static str> {
-        (has_date && !self.cluster.reaches_level(TENANT_ISOLATION).await).then_some(
-            "the request date was not stored, because the cluster's upgrade is not finalized; the opt-out is dated today",
-        )
+    pub(super) async fn date_note(&self, has_date: bool) -> Option<Diagnostic> {
+        (has_date && !self.cluster.reaches_level(TENANT_ISOLATION).await).then(|| {
+            reason!("request_date_not_stored").message("the request date was not stored, because the cluster's upgrade is not finalized; the opt-out is dated today")
+        })
     }
 
     async fn try_add(&self, tenant: TenantId, addition: Addition) -> Result<Added, Error> {

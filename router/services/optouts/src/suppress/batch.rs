@@ -3,6 +3,7 @@
 use dnc_cluster::WriteError;
 use dnc_core::command::{Addition, ShardCommand, ShardReply};
 use dnc_core::ids::{RequestId, ShardId, TenantId};
+use dnc_diagnostic::{Diagnose, Diagnostic, reason};
 use tokio::time::Instant;
 
 use super::{Suppressions, commands, ids};
@@ -22,7 +23,7 @@ pub enum Outcome {
     /// It is done and stays done.
     Acknowledged,
     /// It was not done and will not be.
-    Refused(String),
+    Refused(Diagnostic),
     /// It was not done; repeating it is right.
     NotDone(String),
     /// It may have been done; repeating it is safe.
@@ -112,12 +113,26 @@ impl Suppressions {
                     todo.extend([rest, batch]);
                     continue;
                 }
-                Ok(ShardReply::Refused(why)) => Outcome::Refused(why.to_string()),
+                Ok(ShardReply::Refused(why)) => Outcome::Refused(why.diagnostic()),
                 Ok(_) => Outcome::Unknown,
                 Err(why) => why.into(),
             };
             written.outcomes.extend(batch.iter().map(|item| (item.at, outcome.clone())));
         }
         written
+    }
+}
+
+impl Outcome {
+    /// Why the item was not acknowledged.
+    pub fn diagnostic(&self) -> Option<Diagnostic> {
+        Some(match self {
+            Self::Acknowledged => return None,
+            Self::Refused(why) => why.clone(),
+            Self::NotDone(why) => reason!("write_not_applied").message(why),
+            Self::Unknown => {
+                reason!("outcome_unknown").message("the write was not confirmed in time and may have been applied")
+            }
+        })
     }
 }

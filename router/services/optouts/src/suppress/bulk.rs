@@ -10,6 +10,7 @@ use dnc_core::command;
 use dnc_core::failure::Invalid;
 use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
+use dnc_diagnostic::{Diagnose, Diagnostic};
 use futures::StreamExt;
 use tokio::time::Instant;
 
@@ -33,7 +34,7 @@ pub struct BulkAnswer {
     /// One for each item, in their order.
     pub items: Vec<BulkItem>,
     /// Warnings about the scopes of added entries.
-    pub notes: BTreeSet<&'static str>,
+    pub notes: BTreeSet<Diagnostic>,
 }
 
 /// What became of one item.
@@ -62,7 +63,7 @@ impl BulkItem {
     }
 
     fn malformed(why: &Invalid) -> BulkItem {
-        BulkItem::new(Outcome::Refused(why.to_string()), None, None)
+        BulkItem::new(Outcome::Refused(why.diagnostic()), None, None)
     }
 }
 
@@ -186,7 +187,7 @@ impl Suppressions {
             Ok(done) => BulkItem { removed: done.removed, kept: done.kept, ..item(Outcome::Acknowledged) },
             Err(Error::NotDone { why, .. }) => item(Outcome::NotDone(why)),
             Err(Error::Unknown { .. } | Error::Unexpected) => item(Outcome::Unknown),
-            Err(why) => item(Outcome::Refused(why.to_string())),
+            Err(why) => item(Outcome::Refused(why.diagnostic())),
         }
     }
 }

@@ -116,7 +116,7 @@ async fn an_entry_that_a_shard_refuses_takes_no_other_with_it() {
     assert_eq!(acknowledged(&filled), 64);
     let items = (100..120).map(|line| item(format!("2015550{line}"))).collect();
     let answer = rooms.add_bulk(TENANT, bulk(items)).await.expect("done");
-    assert!(matches!(&answer.items[0].outcome, Outcome::Refused(why) if why.contains("64")));
+    assert!(matches!(&answer.items[0].outcome, Outcome::Refused(why) if why.message.contains("64")));
     assert_eq!(acknowledged(&answer), 19);
 }
 

@@ -1,7 +1,6 @@
 //! An entry as a caller writes it, and what it means: parsed here, valid ever after.
 
-use dnc_core::failure::Invalid;
-use dnc_core::failure::MAX_ID_BYTES;
+use dnc_core::failure::{Invalid, MAX_ID_BYTES};
 use dnc_core::ids::{BadRequestId, RequestId, TenantId};
 use dnc_core::number::{NumberError, PhoneNumber};
 use dnc_core::query::Entry;
@@ -105,7 +104,9 @@ pub fn requested(text: &str, added_ms: u64) -> Result<Option<u64>, Invalid> {
     match ms.map_err(|_| Invalid::new(FIELD, "must be a date such as 2026-01-31, or an RFC 3339 time"))? {
         ms if ms < DAY_MS => Err(Invalid::new(FIELD, "is a placeholder date; omit it")),
         // East of UTC, it may be tomorrow already.
-        ms if ms > added_ms + DAY_MS => Err(Invalid::new(FIELD, "must not be in the future")),
+        ms if ms > added_ms + DAY_MS => {
+            Err(Invalid::new(FIELD, "must not be in the future").with_code("date_in_future"))
+        }
         ms => Ok(Some(ms.min(added_ms))),
     }
 }
@@ -181,7 +182,11 @@ pub fn ends(at: &str, in_seconds: Option<u64>, now_ms: u64) -> Result<Option<u64
         ("", Some(_)) => {
             return Err(Invalid::new("expires_in", format!("must be 1 to {MAX_EXPIRES_IN} seconds")));
         }
-        (_, Some(_)) => return Err(Invalid::new("expires_in", "cannot be combined with expires_at")),
+        (_, Some(_)) => {
+            return Err(
+                Invalid::new("expires_in", "cannot be combined with expires_at").with_code("conflicting_fields")
+            );
+        }
     };
     if end <= now_ms {
         return Err(Invalid::new("expires_at", "must not be in the past"));

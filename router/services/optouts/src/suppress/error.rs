@@ -1,13 +1,13 @@
 //! Why something about opt-outs was not done, or not answered.
 
-use dnc_core::catalog::Refusal;
-use dnc_core::command::ShardRefusal;
-use dnc_core::ids::RequestId;
-use dnc_core::registry::RegistryKind;
-
 use dnc_cluster::QueryError;
 use dnc_cluster::decide::ChangeError;
+use dnc_core::catalog::Refusal;
+use dnc_core::command::ShardRefusal;
 use dnc_core::failure::{Failure, Invalid, Kind};
+use dnc_core::ids::RequestId;
+use dnc_core::registry::RegistryKind;
+use dnc_diagnostic::{Diagnose, Diagnostic, Reason, reason};
 
 /// Why an opt-out was not added, removed, verified or found.
 #[derive(Debug, thiserror::Error)]
@@ -24,7 +24,7 @@ pub enum Error {
     Malformed(Vec<Fault>),
     /// An uploaded file that cannot be applied; nothing was written.
     #[error("{0}")]
-    File(String),
+    File(Diagnostic),
     /// No such registry, or that of another tenant.
     #[error("no registry has this name")]
     UnknownRegistry,
@@ -67,7 +67,7 @@ pub enum Error {
     #[error(transparent)]
     Early(Refusal),
     /// A legal hold forbids erasure.
-    #[error("the tenant is under a legal hold; nothing can be erased before `dnc audit policy --lift-hold`")]
+    #[error("the tenant is under a legal hold; nothing can be erased until it is lifted")]
     Held,
     /// The current catalog could not be read.
     #[error("cannot check for a legal hold, so nothing was erased: {0}")]
@@ -151,5 +151,39 @@ impl Failure for Error {
 
     fn invalid(&self) -> Option<&Invalid> {
         if let Error::Invalid(why) = self { Some(why) } else { None }
+    }
+}
+
+impl Diagnose for Error {
+    fn reason(&self) -> Reason {
+        match self {
+            Self::NotDone { request_id, .. } => reason!("write_not_applied", request_id = request_id.to_string()),
+            Self::Unknown { request_id } => reason!("outcome_unknown", request_id = request_id.to_string()),
+            Self::Invalid(why) => why.reason(),
+            Self::Refused(why) => why.reason(),
+            Self::NotReady => reason!("not_ready"),
+            Self::NotRestored => reason!("awaiting_restore"),
+            Self::Unanswered(..) => reason!("shard_unavailable"),
+            Self::Unexpected => reason!("internal"),
+            Self::Malformed(faults) => reason!(
+                "invalid_items",
+                count = faults.len(),
+                cause = faults.first().map(|fault| fault.why.reason().code).unwrap_or_default()
+            ),
+            Self::File(why) => why.reason(),
+            Self::UnknownRegistry => reason!("registry_not_found"),
+            Self::BulkRegistry(..) => reason!("not_for_registry_type"),
+            Self::Closed(..) => reason!("registry_inactive"),
+            Self::SeveralScopes(scopes) => reason!("several_scopes", scopes),
+            Self::Unconfirmed => reason!("outcome_unknown"),
+            Self::Early(why) => why.reason(),
+            Self::Held => reason!("legal_hold"),
+            Self::HoldUnknown(..) => reason!("meta_unavailable"),
+            Self::Restoring => reason!("restore_in_progress"),
+            Self::Busy(limit) => reason!("too_many_jobs", limit),
+            Self::BadLine { line, done: applied, .. } => reason!("invalid_export_line", line, applied),
+            Self::Stopped { done: applied, .. } => reason!("import_stopped", applied),
+            Self::Cut(..) => reason!("export_incomplete"),
+        }
     }
 }

@@ -197,7 +197,11 @@ impl Run<'_> {
         done.unchanged += acknowledged - written.added.min(acknowledged);
         done.refused += refused.len() as u64;
         let room = MAX_TOLD - done.refused_lines.len();
-        done.refused_lines.extend(refused.into_iter().take(room).map(|(line, error)| RefusedLine { line, error }));
+        done.refused_lines.extend(refused.into_iter().take(room).map(|(line, error)| RefusedLine {
+            line,
+            error: error.message,
+            reason: error.code,
+        }));
         if open > 0 {
             return Err(self.stopped(format!("{open} entries were not confirmed in time")));
         }

@@ -10,8 +10,7 @@
 use dnc_clock::now_ms;
 use dnc_core::catalog::Restored;
 use dnc_core::command::{ShardCommand, ShardReply};
-use dnc_core::failure::Invalid;
-use dnc_core::failure::MAX_ID_BYTES;
+use dnc_core::failure::{Invalid, MAX_ID_BYTES};
 use dnc_core::ids::{BadRequestId, RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::past::PastQuery;
@@ -179,7 +178,9 @@ impl Suppressions {
                 scopes::of_removal(&self.cluster.known().catalog, tenant, &removal.scope)?,
             ),
             _ if !removal.scope.is_empty() => {
-                return Err(Invalid::new("scope", "cannot be combined with entry_ids").into());
+                return Err(Invalid::new("scope", "cannot be combined with entry_ids")
+                    .with_code("conflicting_fields")
+                    .into());
             }
             entries => Which::Named(entries),
         };

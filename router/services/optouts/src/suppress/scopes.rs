@@ -4,23 +4,24 @@ use dnc_core::catalog::Catalog;
 use dnc_core::failure::Invalid;
 use dnc_core::ids::TenantId;
 use dnc_core::suppression::{Origin, Scope, Suppression};
+use dnc_diagnostic::{Diagnostic, reason};
 
 use super::remove::Of;
 
 const WIDENED: &str = "the scope's name is a placeholder or is not one of the tenant's declared names, so the opt-out applies to all \
     brands and campaigns";
-const CAMPAIGN_ONLY: &str = "this consumer's opt-out applies to one campaign only, but FCC rules apply an opt-out to all marketing \
-    calls; omit the scope, or run `dnc tenant update NAME --opt-outs-across-campaigns true`";
+const CAMPAIGN_ONLY: &str = "this consumer's opt-out applies to one campaign only, but FCC rules apply an opt-out to all marketing calls; \
+ omit the scope, or set the tenant to apply opt-outs across campaigns";
 
 /// Widens a scope with an unrecognized name to the whole tenant. Returns a warning if the scope needs one.
-pub fn settle(catalog: &Catalog, entry: &mut Suppression) -> Option<&'static str> {
+pub fn settle(catalog: &Catalog, entry: &mut Suppression) -> Option<Diagnostic> {
     let options = &catalog.tenants.get(&entry.tenant)?.options;
     if !options.recognizes(&entry.scope) {
         entry.scope = Scope::Tenant;
-        return Some(WIDENED);
+        return Some(reason!("scope_widened").message(WIDENED));
     }
     let is_narrow = matches!(entry.scope, Scope::Campaign(_)) && entry.origin == Origin::Consumer;
-    (is_narrow && !options.opt_outs_across_campaigns).then_some(CAMPAIGN_ONLY)
+    (is_narrow && !options.opt_outs_across_campaigns).then(|| reason!("campaign_only_opt_out").message(CAMPAIGN_ONLY))
 }
 
 /// The entries that a removal means. An unrecognized name is rejected, because it could be a typo of any name.
@@ -29,7 +30,7 @@ pub fn of_removal(catalog: &Catalog, tenant: TenantId, scope: &str) -> Result<Of
         (Of::This(scope), Some(tenant)) if !tenant.options.recognizes(&scope) => Err(Invalid::new(
             "scope",
             "its name is a placeholder or is not one of the tenant's declared names; correct it, or remove the entry by its id",
-        )),
+        ).with_code("placeholder_name")),
         (of, _) => Ok(of),
     }
 }

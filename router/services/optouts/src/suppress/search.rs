@@ -1,7 +1,6 @@
 //! Finds entries by what they say, through the shards' indexes, a page at a time.
 
-use dnc_core::failure::Invalid;
-use dnc_core::failure::MAX_ID_BYTES;
+use dnc_core::failure::{Invalid, MAX_ID_BYTES};
 use dnc_core::ids::{RegistryId, ShardId, TenantId};
 use dnc_core::query::{By, MAX_PAGE, Search};
 use dnc_core::suppression::MAX_TEXT;
@@ -32,7 +31,8 @@ fn indexes(asked: &Question) -> Result<Vec<By>, Invalid> {
         return Err(Invalid::new(
             "from",
             "`from` and `until` cannot be combined with number, prefix or not_verified_since",
-        ));
+        )
+        .with_code("conflicting_fields"));
     }
     let from_ms = if asked.from.is_empty() { 0 } else { entry::time("from", &asked.from)? };
     let until_ms = if asked.until.is_empty() { u64::MAX } else { entry::time("until", &asked.until)? };

@@ -207,7 +207,11 @@ pub fn read(mut shown: Suppression, tenant: TenantId) -> Result<(PhoneNumber, Ke
 
 /// Refuses a time that has not come: an entry from the future could not be removed until then.
 fn past(field: &'static str, time_ms: u64, now_ms: u64) -> Result<(), Invalid> {
-    if time_ms > now_ms + MAX_AHEAD_MS { Err(Invalid::new(field, "must not be in the future")) } else { Ok(()) }
+    if time_ms > now_ms + MAX_AHEAD_MS {
+        Err(Invalid::new(field, "must not be in the future").with_code("date_in_future"))
+    } else {
+        Ok(())
+    }
 }
 
 fn csv_cells(record: &[u8], delimiter: u8) -> Result<Vec<String>, String> {

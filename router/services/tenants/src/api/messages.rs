@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use dnc_api::messages::{area_names, at, tenant_name, undecided_note};
+use dnc_api::messages::{area_names, at, released_notes, tenant_name, undecided_note};
 use dnc_clock as clock;
 use dnc_core::access::KeyRecord;
 use dnc_core::catalog::Catalog;
 use dnc_core::tenant::{AreaSet, Holds, Tenant};
+use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proto::v1;
 
 use crate::keys::Created;
@@ -38,6 +39,7 @@ pub fn tenant(catalog: &Catalog, tenant: &Tenant) -> v1::Tenant {
             })
             .collect()
     };
+    let notes = tenant_notes(catalog, tenant);
     v1::Tenant {
         id: tenant.id.0,
         name: tenant.name.clone(),
@@ -57,18 +59,19 @@ pub fn tenant(catalog: &Catalog, tenant: &Tenant) -> v1::Tenant {
             .filter_map(|id| Some(catalog.registries.get(id)?.name.clone()))
             .collect(),
         suspended: tenant.options.suspended.clone().unwrap_or_default(),
-        notes: tenant_notes(catalog, tenant),
+        notes: released_notes(&notes),
+        diagnostics: notes,
     }
 }
 
-fn tenant_notes(catalog: &Catalog, tenant: &Tenant) -> Vec<String> {
+fn tenant_notes(catalog: &Catalog, tenant: &Tenant) -> Vec<Diagnostic> {
     let undecided = catalog.registries.values().filter(|registry| tenant.is_undecided(registry));
     let overdue = tenant.options.exemption_sources.iter().filter(|(_, source)| source.is_overdue(clock::today()));
     let overdue = overdue.map(|(name, source)| {
-        format!(
+        reason!("exemption_source_overdue", source = name, date = source.imported_on.to_string()).message(format!(
             "the exemptions of source {name:?} do not apply, because it has not been imported since {}; import it again",
             source.imported_on
-        )
+        ))
     });
     undecided.map(|registry| undecided_note(tenant, registry)).chain(overdue).collect()
 }
@@ -81,7 +84,12 @@ pub fn keys(catalog: &Catalog, keys: &[Arc<KeyRecord>]) -> v1::ListKeysResponse 
 /// An API key that was just made, and itself.
 pub fn created_key(made: &Created) -> v1::CreatedKey {
     let secret = made.key.expose().to_owned();
-    v1::CreatedKey { key: Some(key(&made.known.catalog, &made.record)), secret, notes: made.notes.clone() }
+    v1::CreatedKey {
+        key: Some(key(&made.known.catalog, &made.record)),
+        secret,
+        notes: dnc_diagnostic::messages(&made.notes),
+        diagnostics: made.notes.clone(),
+    }
 }
 
 /// What is known of an API key.

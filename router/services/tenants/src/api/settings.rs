@@ -4,6 +4,7 @@ use dnc_api::{Call, Result};
 use dnc_core::failure::Invalid;
 use dnc_core::ids::TenantId;
 use dnc_core::tenant::ExemptionSource;
+use dnc_diagnostic::reason;
 use dnc_proto::v1::{self, TenantSettingsPatch};
 
 use crate::api::messages;
@@ -26,16 +27,19 @@ impl TenantsApi {
         patch: TenantSettingsPatch,
     ) -> Result<v1::TenantSettings> {
         if patch == (TenantSettingsPatch { edition: patch.edition, keep_held: patch.keep_held, ..Default::default() }) {
-            return Err(Invalid::new("settings", "specify at least one setting").into());
+            return Err(Invalid::new("settings", "specify at least one setting").with_code("empty_patch").into());
         }
         let mut settings = message(&self.tenants.patch(&call.principal()?, tenant, &patch).await?);
         for (source, _) in patch.exemption_max_age_days.into_iter().filter(|(_, days)| *days > 0) {
             let search = v1::SearchExemptionsRequest { source, limit: 1, ..Default::default() };
             let found = self.exemptions.search(tenant, &search).await;
             if found.is_ok_and(|page| page.exemptions.is_empty() && page.cursor.is_empty()) {
-                settings
-                    .notes
-                    .push(format!("no exemption has the source {:?} yet; check its spelling and case", search.source));
+                let note = reason!("exemption_source_unused", source = search.source).message(format!(
+                    "no exemption has the source {:?} yet; check its spelling and case",
+                    search.source
+                ));
+                settings.notes.push(note.to_string());
+                settings.diagnostics.push(note);
             }
         }
         Ok(settings)
@@ -68,7 +72,7 @@ impl TenantsApi {
 
 fn message(found: &Found) -> v1::TenantSettings {
     let (catalog, tenant, today) = (&found.known.catalog, found.tenant(), dnc_clock::today());
-    let v1::Tenant { name, holds, requires, edition, declines, suspended, notes, .. } =
+    let v1::Tenant { name, holds, requires, edition, declines, suspended, notes, diagnostics, .. } =
         messages::tenant(catalog, tenant);
     let stages = tenant
         .rollout
@@ -96,5 +100,6 @@ fn message(found: &Found) -> v1::TenantSettings {
         require_tenant: tenant.options.require_tenant,
         company_name: tenant.options.company_name.clone(),
         notes,
+        diagnostics,
     }
 }

@@ -24,7 +24,7 @@ const KEEP_CLOSURES: SignedDuration = SignedDuration::from_hours(90 * 24);
 /// The options after a change. For a global change, they must be those of the default tenant.
 pub fn apply(mut options: TenantOptions, patch: &v1::PoliciesPatch, now: Timestamp) -> Result<TenantOptions, Invalid> {
     if *patch == (v1::PoliciesPatch { global: patch.global, ..Default::default() }) {
-        return Err(Invalid::new("policies", "specify at least one setting, rule or closure"));
+        return Err(Invalid::new("policies", "specify at least one setting, rule or closure").with_code("empty_patch"));
     }
     if patch.global && !(patch.hours.is_empty() && patch.consent.is_empty() && patch.defaults.is_empty()) {
         return Err(Invalid::new(
@@ -44,7 +44,8 @@ pub fn apply(mut options: TenantOptions, patch: &v1::PoliciesPatch, now: Timesta
         match scope_name::key(campaign) {
             _ if campaign.is_empty() => settings.defaults = profile,
             None => {
-                return Err(Invalid::new("campaign", "is a placeholder; leave it empty for the tenant's own defaults"));
+                return Err(Invalid::new("campaign", "is a placeholder; leave it empty for the tenant's own defaults")
+                    .with_code("placeholder_name"));
             }
             Some(key) if profile == CallProfile::default() => _ = settings.campaigns.remove(&key),
             Some(key) => _ = settings.campaigns.insert(key, (campaign.trim().into(), profile)),

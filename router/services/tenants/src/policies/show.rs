@@ -6,6 +6,7 @@ use dnc_core::policy::{Address, CallProfile, HoursRule, LocationId, Mode, RuleSo
 use dnc_core::registry::RegistryKind;
 use dnc_core::tenant::{DEFAULT_TENANT_ID, Tenant};
 use dnc_core::view::{View, ViewRegistry};
+use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proto::v1;
 use dnc_read::answer::invalid_number;
 use jiff::Timestamp;
@@ -48,13 +49,15 @@ pub fn policies(view: &View, tenant: &Tenant, today: Date) -> v1::Policies {
         name: holiday.name.into(),
         citation: holiday.citation.into(),
     };
+    let notes = notes(view, tenant, today);
     let mut shown = v1::Policies {
         hours: settings.hours.as_str().into(),
         consent: settings.consent.as_str().into(),
         defaults: [("", settings.defaults)].into_iter().chain(campaigns).map(defaults).collect(),
         holidays: book.holidays(today, 366).into_iter().map(holiday).collect(),
         version: book.version(),
-        notes: notes(view, tenant, today),
+        notes: dnc_diagnostic::messages(&notes),
+        diagnostics: notes,
         ..v1::Policies::default()
     };
     for (source, rules) in book.sources() {
@@ -94,12 +97,15 @@ pub fn policies(view: &View, tenant: &Tenant, today: Date) -> v1::Policies {
     shown
 }
 
-fn notes(view: &View, tenant: &Tenant, today: Date) -> Vec<String> {
+fn notes(view: &View, tenant: &Tenant, today: Date) -> Vec<Diagnostic> {
     let (settings, mut notes) = (&tenant.options.policies, Vec::new());
     if settings.hours != Mode::Enforce
         && Rulebook::of(view, tenant.id).sources().iter().any(|(_, rules)| !rules.closures.is_empty())
     {
-        notes.push("closures block no call of this tenant, because it does not enforce calling hours".into());
+        notes.push(
+            reason!("closure_not_enforced")
+                .message("closures block no call of this tenant, because it does not enforce calling hours"),
+        );
     }
     let global = view.tenant(DEFAULT_TENANT_ID).into_iter().flat_map(|tenant| &tenant.options.global_rules.hours);
     for (rule, law) in global.filter_map(|rule| Some((rule, super::built_in(rule, today)?))) {
@@ -107,21 +113,25 @@ fn notes(view: &View, tenant: &Tenant, today: Date) -> Vec<String> {
             [it.weekdays, it.saturday, it.sunday, it.holidays.map_or(it.weekdays, |day| day.intersection(it.weekdays))]
         };
         if windows(rule).into_iter().zip(windows(&law)).any(|(own, law)| own.intersection(law) != own) {
-            notes.push(format!(
-                "WARNING: the global rule {} allows calls in {} that {} forbids",
-                id(rule),
-                rule.place,
-                law.citation
-            ));
+            notes.push(
+                reason!("rule_allows_forbidden_calls", rule = id(rule), place = rule.place.to_string()).message(
+                    format!(
+                        "WARNING: the global rule {} allows calls in {} that {} forbids",
+                        id(rule),
+                        rule.place,
+                        law.citation
+                    ),
+                ),
+            );
         }
     }
     if settings.consent == Mode::Off {
         return notes;
     }
     if settings.defaults.technology.is_none() {
-        notes.push(
-            "there is no default technology, so a call that names none counts as prerecorded and needs consent".into(),
-        );
+        notes.push(reason!("default_technology_missing").message(
+            "there is no default technology, so a call that names none counts as prerecorded and needs consent",
+        ));
     }
     let is_current = |registry: &ViewRegistry, max_age_days: u16| {
         let oldest = registry.active.as_ref().and_then(|active| active.coverage.oldest());
@@ -134,10 +144,10 @@ fn notes(view: &View, tenant: &Tenant, today: Date) -> Vec<String> {
     };
     let missing: Vec<_> = RegistryKind::ALL.into_iter().filter(lacks).map(RegistryKind::as_str).collect();
     if !missing.is_empty() {
-        notes.push(format!(
+        notes.push(reason!("line_types_missing", types = missing).message(format!(
             "every number counts as wireless, because the tenant is not subscribed to a current list of type {}",
             missing.join(", ")
-        ));
+        )));
     }
     notes
 }

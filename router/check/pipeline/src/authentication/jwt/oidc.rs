@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use dnc_clock::now_ms;
 use dnc_core::failure::{Failure, Kind};
+use dnc_diagnostic::{Diagnose, Reason, reason};
 use parking_lot::Mutex;
 use reqwest::header::{ACCEPT, CONTENT_TYPE};
 use reqwest::{Client, RequestBuilder, StatusCode};
@@ -275,6 +276,17 @@ impl Failure for SignInError {
 
     fn retry_after(&self) -> Option<Duration> {
         matches!(self, Self::Busy).then_some(Duration::from_secs(1))
+    }
+}
+
+impl Diagnose for SignInError {
+    fn reason(&self) -> Reason {
+        match self {
+            Self::Provider(..) => reason!("identity_provider_unavailable"),
+            Self::Rejected(..) => reason!("sign_in_rejected"),
+            Self::Token(..) => reason!("invalid_token"),
+            Self::Busy => reason!("rate_limited"),
+        }
     }
 }
 

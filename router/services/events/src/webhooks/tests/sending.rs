@@ -92,10 +92,10 @@ async fn a_webhook_is_failing_while_no_router_has_the_secret_key() {
     tokio::spawn(without_key.clone().keep_delivering(CancellationToken::new()));
     let stalled = until(&without_key, |now| now.state == "failing").await;
     assert!(began.elapsed() >= STALLED && stalled.problem.contains("secret_key_file"), "{stalled:?}");
-    assert!(without_key.list_all().await[0].2);
+    assert_eq!(without_key.list_all().await[0].1.problem_code, "no_router");
     tokio::spawn(with_key.keep_delivering(CancellationToken::new()));
     until(&without_key, |now| now.state == "active").await;
-    assert!(!without_key.list_all().await[0].2);
+    assert_eq!(without_key.list_all().await[0].1.problem_code, "");
 }
 
 #[tokio::test(start_paused = true)]
@@ -107,7 +107,7 @@ async fn a_webhook_is_failing_while_its_delivery_cannot_start() {
     tokio::spawn(webhooks.clone().keep_delivering(CancellationToken::new()));
     let stalled = until(&webhooks, |now| now.state == "failing").await;
     assert!(began.elapsed() >= STALLED && stalled.problem.contains("cannot start"), "{stalled:?}");
-    assert!(webhooks.list_all().await[0].2);
+    assert_eq!(webhooks.list_all().await[0].1.problem_code, "cannot_start");
     assert_eq!(cells::replace(&cluster, parked, 1, &Vec::<bool>::new()).await, Ok(true));
     until(&webhooks, |now| now.state == "active").await;
 }
@@ -123,11 +123,11 @@ async fn a_webhook_that_has_failed_for_a_day_is_paused_and_abandoned() {
     let mut deliveries = Deliveries::default();
     deliveries.progress.insert(webhook.id, Progress { failing, ..Progress::default() });
     assert_eq!(cells::replace(&cluster, CellName::Deliveries, 0, &deliveries).await, Ok(true));
-    assert!(!webhooks.list_all().await[0].2);
+    assert_eq!(webhooks.list_all().await[0].1.problem_code, "delivery_failed");
     tokio::spawn(webhooks.clone().keep_delivering(CancellationToken::new()));
     publish(&fake, DEFAULT_TENANT_ID, 201, 0..1);
     until(&webhooks, |now| now.state == "paused").await;
-    assert!(webhooks.list_all().await[0].2);
+    assert_eq!(webhooks.list_all().await[0].1.problem_code, "gave_up");
 }
 
 #[tokio::test]

@@ -2,6 +2,7 @@
 
 use dnc_core::list_name::{date_in_name, period_in_name};
 use dnc_core::registry::{Coverage, Registry, Source};
+use dnc_diagnostic::{Diagnostic, reason};
 use dnc_files::{FileSummary, ListKind};
 use jiff::civil::Date;
 
@@ -15,7 +16,7 @@ pub fn list_date(
     file: &ReadFile,
     list: &FileSummary,
     must_declare: bool,
-    notes: &mut Vec<String>,
+    notes: &mut Vec<Diagnostic>,
 ) -> Result<Date, Error> {
     let (name, today) = (&list.name, declaration.today);
     let is_full = list.kind == ListKind::Full;
@@ -25,30 +26,31 @@ pub fn list_date(
     // A list of a month or quarter is no newer than the end of it.
     let own =
         own.or(period.map(|(_, last)| last).filter(|last| declaration.list_date.is_some_and(|given| given > *last)));
-    let date = match (declaration.list_date, own) {
-        (Some(given), Some(own)) if given != own => {
-            let older = given.min(own);
-            notes.push(format!(
-                "{name}: the file is dated {own}, but {given} was specified; using the older date, {older}"
-            ));
-            older
-        }
-        (Some(date), _) | (None, Some(date)) => date,
-        (None, None) if must_declare => {
-            return Err(Error::Coverage(format!(
-                "{name}: the file name has no list date; add the date to the name, or specify it (dnc import \
-                 --list-date)"
-            )));
-        }
-        (None, None) if is_full => period.map_or(today, |(first, _)| first.min(today)),
-        // Changes are no fresher than the last of them.
-        (None, None) => list.times.map_or(today, |times| times.latest.date().min(today)),
-    };
+    let date =
+        match (declaration.list_date, own) {
+            (Some(given), Some(own)) if given != own => {
+                let older = given.min(own);
+                notes.push(reason!("older_date_used", file = name, date = older.to_string()).message(format!(
+                    "{name}: the file is dated {own}, but {given} was specified; using the older date, {older}"
+                )));
+                older
+            }
+            (Some(date), _) | (None, Some(date)) => date,
+            (None, None) if must_declare => {
+                return Err(Error::Coverage(reason!("list_date_missing", file = name).message(format!(
+                    "{name}: the file name has no list date; add the date to the name, or specify it"
+                ))));
+            }
+            (None, None) if is_full => period.map_or(today, |(first, _)| first.min(today)),
+            // Changes are no fresher than the last of them.
+            (None, None) => list.times.map_or(today, |times| times.latest.date().min(today)),
+        };
     // East of UTC, a list can have tomorrow's date. It still has nothing from after today.
     if date > today.tomorrow().unwrap_or(Date::MAX) {
-        return Err(Error::Coverage(format!(
-            "{name}: the list is dated in the future ({date}); specify its real date (dnc import --list-date)"
-        )));
+        return Err(Error::Coverage(
+            reason!("list_date_in_future", file = name, date = date.to_string())
+                .message(format!("{name}: the list is dated in the future ({date}); specify its real date")),
+        ));
     }
     Ok(if is_full { date.min(today) } else { date })
 }
@@ -64,7 +66,7 @@ pub fn is_undated(lists: &Lists, today: Date) -> bool {
 
 impl Scope {
     /// Gives files that were loaded before the date that they had then, unless they declare their own. Returns a note if any did.
-    pub fn keep_dates_of_known_files(&mut self, registry: &Registry, lists: &Lists) -> Option<String> {
+    pub fn keep_dates_of_known_files(&mut self, registry: &Registry, lists: &Lists) -> Option<Diagnostic> {
         let declares_date = |file: &&ReadFile| file.lists.iter().all(|list| list.declared.list_date.is_some());
         let dated: Vec<[u8; 32]> = lists.files.iter().filter(declares_date).map(|file| file.sha256).collect();
         let loaded = registry.versions.values().filter(|version| version.activated_ms > 0);
@@ -93,11 +95,10 @@ impl Scope {
             }
         }
         kept.map(|date| {
-            format!(
+            reason!("list_unchanged", date = date.to_string()).message(format!(
                 "WARNING: this file is identical to the list dated {date}, so it keeps that date. Download the \
-                 current list or, if the publisher's list really is unchanged, import it again with dnc import \
-                 --confirm-unchanged"
-            )
+                 current list or, if the publisher's list really is unchanged, import it again and confirm that"
+            ))
         })
     }
 }

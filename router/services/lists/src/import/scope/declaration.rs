@@ -67,7 +67,7 @@ impl Declaration {
     /// What they mean for the lists of this registry. Everything in the list of a country or a state is all of that place.
     pub fn within(mut self, registry: &Registry) -> Result<Self, Invalid> {
         let (kind, settings) = (registry.kind, &registry.settings);
-        let invalid = |why: BadRegion| Invalid::new("covers", why.to_string());
+        let invalid = |why: BadRegion| Invalid::new("covers", why.to_string()).with_code("invalid_area");
         let named = Regions::read(&std::mem::take(&mut self.places), kind, settings).map_err(invalid)?;
         self.covers.extend(named.areas);
         self.everywhere |= named.whole;
@@ -75,7 +75,7 @@ impl Declaration {
         let must_declare = matches!(kind, RegistryKind::Federal | RegistryKind::State);
         if must_declare && self.jurisdiction.is_none() {
             if self.everywhere {
-                return Err(Invalid::new("covers", nowhere(registry)));
+                return Err(Invalid::new("covers", nowhere(registry)).with_code("jurisdiction_unknown"));
             }
             self.usual = settings.reading.covers.clone().filter(|usual| *usual != AreaSet::All);
         } else {
@@ -112,10 +112,9 @@ fn nowhere(registry: &Registry) -> String {
         _ => ("US", "country"),
     };
     format!(
-        "cannot cover all area codes, because the registry's jurisdiction `{}` is not a known {what}: specify the \
-         area codes that the files cover, or set the registry's {what} (dnc registry update {} --jurisdiction \
-         {example})",
-        registry.settings.jurisdiction, registry.name
+        "cannot cover all area codes, because the registry's jurisdiction `{}` is not a known {what}: specify \
+         the area codes that the files cover, or set the registry's {what}, such as {example}",
+        registry.settings.jurisdiction
     )
 }
 

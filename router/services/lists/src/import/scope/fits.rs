@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use dnc_core::area::Area;
 use dnc_core::registry::Coverage;
+use dnc_diagnostic::reason;
 use dnc_files::{FileSummary, ListKind};
 use jiff::civil::Date;
 
@@ -17,37 +18,47 @@ impl Scope {
     /// Refuses what cannot be made from the version before: a part of what covers everything, changes of what is not loaded,
     /// and additions to nobody knows which areas.
     pub fn fits(&self, kind: ListKind, add: bool, before: Option<&Coverage>) -> Result<(), Error> {
-        let misfit = |why: &str| Err(Error::DoesNotFit(why.into()));
+        let misfit = |why| Err(Error::DoesNotFit(why));
         match (kind, self, before) {
-            (ListKind::Full, Scope::Everywhere(_), Some(Coverage::Areas(_))) if add => misfit(
-                "the registry's active version covers specific area codes; specify the area codes of the \
-                 added numbers (dnc import --covers)",
-            ),
-            (ListKind::Full, Scope::Areas(_), Some(Coverage::Everywhere(_))) => misfit(
-                "the registry's active version covers all area codes, but these files cover only some; import the \
-                 complete list",
-            ),
-            (ListKind::Full, _, _) => Ok(()),
-            (ListKind::Changes, _, None) => {
-                misfit("the registry has no active version to apply changes to; load the full list first")
+            (ListKind::Full, Scope::Everywhere(_), Some(Coverage::Areas(_))) if add => {
+                misfit(reason!("area_codes_required").message(
+                    "the registry's active version covers specific area codes; specify the area codes of the added \
+                 numbers",
+                ))
             }
+            (ListKind::Full, Scope::Areas(_), Some(Coverage::Everywhere(_))) => {
+                misfit(reason!("coverage_conflict").message(
+                    "the registry's active version covers all area codes, but these files cover only some; import the \
+                 complete list",
+                ))
+            }
+            (ListKind::Full, _, _) => Ok(()),
+            (ListKind::Changes, _, None) => misfit(
+                reason!("full_list_required")
+                    .message("the registry has no active version to apply changes to; load the full list first"),
+            ),
             (ListKind::Changes, Scope::Everywhere(_), Some(Coverage::Everywhere(_))) => Ok(()),
             (ListKind::Changes, Scope::Areas(areas), Some(Coverage::Areas(known))) => {
                 match areas.keys().find(|area| !known.contains_key(area)) {
                     None => Ok(()),
-                    Some(area) => Err(Error::DoesNotFit(format!(
-                        "area code {area} is not covered by the registry's active version; load its full list first"
-                    ))),
+                    Some(area) => {
+                        Err(Error::DoesNotFit(reason!("full_list_required", area = area.to_string()).message(format!(
+                            "area code {area} is not covered by the registry's active version; load its full list first"
+                        ))))
+                    }
                 }
             }
-            (ListKind::Changes, Scope::Areas(_), Some(Coverage::Everywhere(_))) => misfit(
-                "the registry's active version covers all area codes with a single list date; load a change list \
+            (ListKind::Changes, Scope::Areas(_), Some(Coverage::Everywhere(_))) => {
+                misfit(reason!("coverage_conflict").message(
+                    "the registry's active version covers all area codes with a single list date; load a change list \
                  for all area codes, or the full list",
-            ),
-            (ListKind::Changes, Scope::Everywhere(_), Some(Coverage::Areas(_))) => misfit(
-                "the registry's active version covers specific area codes; specify the area codes of the \
-                 changes (dnc import --covers)",
-            ),
+                ))
+            }
+            (ListKind::Changes, Scope::Everywhere(_), Some(Coverage::Areas(_))) => {
+                misfit(reason!("area_codes_required").message(
+                    "the registry's active version covers specific area codes; specify the area codes of the changes",
+                ))
+            }
         }
     }
 

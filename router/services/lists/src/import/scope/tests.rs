@@ -22,6 +22,7 @@ pub fn list(name: &str, areas: &[&str], list_date: Option<Date>) -> FileSummary 
         numbers: 1,
         lines: 1,
         bad_count: 0,
+        is_truncated: false,
         read_as: Default::default(),
     }
 }
@@ -120,11 +121,11 @@ fn of_two_dates_the_older_counts_and_it_is_said_and_the_future_is_refused() {
         let mut notes = Vec::new();
         let scope = Scope::settle(RegistryKind::Federal, &declaration(given, &[], false), &lists, &mut notes);
         assert_eq!(list_date(&scope.expect("settles")), Some(counts));
-        assert!(notes[0].contains(&counts.to_string()) && notes[0].contains(given), "{notes:?}");
+        assert!(notes[0].message.contains(&counts.to_string()) && notes[0].message.contains(given), "{notes:?}");
     }
     let future = one(&["201"], Some(date(2026, 11, 23)));
     let refused = settle(RegistryKind::Federal, &declaration("", &[], false), &future);
-    assert!(matches!(refused, Err(Error::Coverage(why)) if why.contains("future")));
+    assert!(matches!(refused, Err(Error::Coverage(why)) if why.message.contains("future")));
 }
 
 #[test]
@@ -133,11 +134,13 @@ fn no_file_makes_others_cover_more_than_they_say() {
     let declared = one(&["201"], dated);
     for kind in RegistryKind::ALL {
         let refused = settle(kind, &declaration("2026-11-09", &[], true), &declared);
-        assert!(matches!(refused, Err(Error::Coverage(why)) if why.contains("as covering all area codes")));
+        assert!(matches!(refused, Err(Error::Coverage(why)) if why.message.contains("as covering all area codes")));
     }
     let mixed = lists(vec![("a.txt", vec![list("a.txt", &["201"], dated), list("b.txt", &[], dated)])]);
     let refused = settle(RegistryKind::Litigation, &declaration("", &[], false), &mixed);
-    assert!(matches!(refused, Err(Error::Coverage(why)) if why.contains("a.txt") && why.contains("b.txt")));
+    assert!(
+        matches!(refused, Err(Error::Coverage(why)) if why.message.contains("a.txt") && why.message.contains("b.txt"))
+    );
     let named = settle(RegistryKind::Litigation, &declaration("", &["818"], false), &mixed).expect("named");
     assert_eq!(named.coverage(&Counts::new()).areas(), Some(2));
 }
@@ -213,7 +216,7 @@ fn several_lists_of_one_area_are_united_and_as_old_as_the_oldest() {
 fn an_area_to_be_covered_that_no_file_speaks_for_is_refused() {
     let lists = one(&["201"], Some(date(2026, 11, 9)));
     let refused = settle(RegistryKind::Federal, &declaration("", &["202"], false), &lists);
-    assert!(matches!(refused, Err(Error::Coverage(why)) if why.contains("202")));
+    assert!(matches!(refused, Err(Error::Coverage(why)) if why.message.contains("202")));
     let same = settle(RegistryKind::Federal, &declaration("", &["201"], false), &lists);
     assert!(same.is_ok());
 }

@@ -3,6 +3,7 @@
 use dnc_api::{Call, Error, Result};
 use dnc_core::failure::Invalid;
 use dnc_core::ids::TenantId;
+use dnc_diagnostic::Diagnostic;
 use dnc_proto::v1;
 
 use crate::OptOutsApi;
@@ -61,17 +62,18 @@ fn refused(field: &'static str, why: suppress::Error) -> Error {
     // The message of a status has a length limit.
     let faults: Vec<String> =
         faults.iter().take(100).map(|fault| format!("{field}[{}].{}", fault.position, fault.why)).collect();
-    Invalid::new(field, format!("{why}: {}", faults.join("; "))).into()
+    Invalid::new(field, format!("{why}: {}", faults.join("; "))).with_code("invalid_items").into()
 }
 
 fn exemptions(answer: BulkAnswer) -> v1::BulkExemptionsResponse {
     let result = |item: BulkItem| {
-        let (outcome, error) = outcome(item.outcome);
+        let (outcome, diagnostic) = outcome(item.outcome);
         v1::ExemptionResult {
             outcome: outcome.into(),
             exemption_id: item.id.map_or_else(String::new, |id| id.to_string()),
             phone_number: item.number.map_or_else(String::new, |number| number.to_string()),
-            error,
+            error: diagnostic.iter().map(ToString::to_string).collect(),
+            diagnostic,
             kept: item.kept,
         }
     };
@@ -83,31 +85,31 @@ fn suppressions(answer: BulkAnswer) -> v1::BulkSuppressionsResponse {
     v1::BulkSuppressionsResponse {
         request_id: answer.request.to_string(),
         results: answer.items.into_iter().map(result).collect(),
-        notes: answer.notes.into_iter().map(Into::into).collect(),
+        notes: dnc_diagnostic::messages(&answer.notes),
+        diagnostics: answer.notes.into_iter().collect(),
     }
 }
 
 fn result(item: BulkItem) -> v1::SuppressionResult {
-    let (outcome, error) = outcome(item.outcome);
+    let (outcome, diagnostic) = outcome(item.outcome);
     v1::SuppressionResult {
         outcome: outcome.into(),
         suppression_id: item.id.map_or_else(String::new, |id| id.to_string()),
         phone_number: item.number.map_or_else(String::new, |number| number.to_string()),
-        error,
+        error: diagnostic.iter().map(ToString::to_string).collect(),
+        diagnostic,
         removed: item.removed,
         kept: item.kept,
         exemptions_ended: item.exemptions_ended,
     }
 }
 
-/// An item's outcome and error message.
-fn outcome(outcome: Outcome) -> (v1::WriteOutcome, String) {
-    match outcome {
-        Outcome::Acknowledged => (v1::WriteOutcome::Acknowledged, String::new()),
-        Outcome::Refused(why) => (v1::WriteOutcome::Refused, why),
-        Outcome::NotDone(why) => (v1::WriteOutcome::NotDone, why),
-        Outcome::Unknown => {
-            (v1::WriteOutcome::Unknown, "the write was not confirmed in time and may have been applied".into())
-        }
-    }
+fn outcome(outcome: Outcome) -> (v1::WriteOutcome, Option<Diagnostic>) {
+    let kind = match outcome {
+        Outcome::Acknowledged => v1::WriteOutcome::Acknowledged,
+        Outcome::Refused(_) => v1::WriteOutcome::Refused,
+        Outcome::NotDone(_) => v1::WriteOutcome::NotDone,
+        Outcome::Unknown => v1::WriteOutcome::Unknown,
+    };
+    (kind, outcome.diagnostic())
 }

@@ -4,7 +4,6 @@ use dnc_api::grpc::Requests;
 use dnc_api::{Call, Result, header_and_file};
 use dnc_core::ids::TenantId;
 use dnc_proto::v1;
-use futures::StreamExt;
 
 use crate::OptOutsApi;
 

@@ -8,6 +8,7 @@ use axum::http::StatusCode;
 use dnc_api::Call;
 use dnc_api::rest::{Body, KeyHeader, Problem, Tenant, TenantHeader, WriteId};
 use dnc_core::failure::Invalid;
+use dnc_diagnostic::Diagnostic;
 use dnc_proto::v1::{
     BulkAddSuppressionsRequest, BulkGrantExemptionsRequest, BulkRemoveSuppressionsRequest, BulkRevokeExemptionsRequest,
 };
@@ -36,7 +37,10 @@ pub struct BulkShown {
     results: Vec<ItemShown>,
     /// Warnings about the scopes of added entries.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    notes: Vec<&'static str>,
+    notes: Vec<String>,
+    /// The same as `notes`, with codes and parameters.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    diagnostics: Vec<Diagnostic>,
 }
 
 /// The result for one item.
@@ -66,6 +70,9 @@ struct ItemShown {
     exemptions_ended: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<String>,
+    /// The same as `error`, with a code and parameters.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    diagnostic: Option<Diagnostic>,
 }
 
 /// What a bulk was about.
@@ -207,30 +214,25 @@ fn answer(done: &BulkAnswer, of: Of) -> (StatusCode, Json<BulkShown>) {
         not_done: 0,
         unknown: 0,
         results: Vec::with_capacity(done.items.len()),
-        notes: done.notes.iter().copied().collect(),
+        notes: dnc_diagnostic::messages(&done.notes),
+        diagnostics: done.notes.iter().cloned().collect(),
     };
     for (position, item) in done.items.iter().enumerate() {
-        let (outcome, error) = match &item.outcome {
-            Outcome::Acknowledged => ("acknowledged", None),
-            Outcome::Refused(why) => ("refused", Some(why.clone())),
-            Outcome::NotDone(why) => ("not_done", Some(why.clone())),
-            Outcome::Unknown => {
-                ("unknown", Some("the write was not confirmed in time and may have been applied".into()))
-            }
+        let (outcome, count) = match &item.outcome {
+            Outcome::Acknowledged => ("acknowledged", &mut shown.acknowledged),
+            Outcome::Refused(_) => ("refused", &mut shown.refused),
+            Outcome::NotDone(_) => ("not_done", &mut shown.not_done),
+            Outcome::Unknown => ("unknown", &mut shown.unknown),
         };
-        *match &item.outcome {
-            Outcome::Acknowledged => &mut shown.acknowledged,
-            Outcome::Refused(_) => &mut shown.refused,
-            Outcome::NotDone(_) => &mut shown.not_done,
-            Outcome::Unknown => &mut shown.unknown,
-        } += 1;
-        shown.results.push(item_shown(position, item, outcome, error, of));
+        *count += 1;
+        shown.results.push(item_shown(position, item, outcome, of));
     }
     let all = shown.results.len() as u64 == shown.acknowledged;
     (if all { StatusCode::OK } else { StatusCode::MULTI_STATUS }, Json(shown))
 }
 
-fn item_shown(position: usize, item: &BulkItem, outcome: &'static str, error: Option<String>, of: Of) -> ItemShown {
+fn item_shown(position: usize, item: &BulkItem, outcome: &'static str, of: Of) -> ItemShown {
+    let diagnostic = item.outcome.diagnostic();
     ItemShown {
         position,
         outcome,
@@ -240,6 +242,7 @@ fn item_shown(position: usize, item: &BulkItem, outcome: &'static str, error: Op
         removed: (of == Of::Removals && item.outcome == Outcome::Acknowledged).then_some(item.removed),
         kept: item.kept,
         exemptions_ended: item.exemptions_ended,
-        error,
+        error: diagnostic.as_ref().map(ToString::to_string),
+        diagnostic,
     }
 }

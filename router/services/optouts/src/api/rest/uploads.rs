@@ -10,7 +10,6 @@ use dnc_api::Call;
 use dnc_api::rest::{Params, Problem, Tenant, TenantHeader, parameter_problem};
 use dnc_api::upload::{chunks, receive, response};
 use dnc_proto::v1;
-use futures::TryStreamExt;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 

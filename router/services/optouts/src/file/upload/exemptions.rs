@@ -12,9 +12,7 @@ use dnc_proto::v1::{
 };
 use jiff::Zoned;
 
-use super::{
-    BATCH, Content, MAX_REJECT_BYTES, Report, UploadedFile, bad_file, blocking, cause, items_of, mappings, settled,
-};
+use super::{BATCH, Content, MAX_REJECT_BYTES, Report, UploadedFile, blocking, cause, items_of, mappings, settled};
 use crate::exempt::{Exemptions, Grant};
 use crate::file::RejectTable;
 use crate::file::exemptions::{self, Contents, ReadOptions, Row};
@@ -97,17 +95,16 @@ impl Exemptions {
             left_out = replace::left_out(store, &header.source, &rows, &unreadable).await.map_err(stopped)?;
             if !header.force && objection.is_none() {
                 let doubt = left_out.doubt(store, &header.source).await.map_err(stopped)?;
-                objection =
-                    doubt.map(|doubt| format!("{doubt}: nothing was changed; pass --force if this is intended"));
+                objection = doubt.map(replace::suspicious);
             }
         }
         report.result.removed = left_out.count();
         if is_preview {
-            report.result.notes.extend(objection);
+            report.result.diagnostics.extend(objection);
             return Ok(report.finish());
         }
         if let Some(objection) = objection.filter(|_| !header.withdrawals_only) {
-            return Err(bad_file(anyhow!("{objection}{}", left_out.warning())));
+            return Err(Error::File(left_out.rejection(&objection)));
         }
         // First, so that at no time more is exempt than one of the two files says.
         left_out.end(store, &header.source, &header.granted_by).await.map_err(stopped)?;

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use dnc_api::upload::{UploadedFile, items_of, mappings};
+use dnc_diagnostic::{Diagnose, Diagnostic, reason};
 use dnc_proto::v1::{UploadColumn, UploadLine, UploadResult};
 use dnc_retry::RetryPolicy;
 use tokio::time::{Instant, sleep};
@@ -21,30 +22,16 @@ const BATCH: usize = 5_000;
 const PATIENCE: Duration = Duration::from_secs(60);
 const RETRIES: RetryPolicy = RetryPolicy::jittered(Duration::from_millis(100), Duration::from_secs(2));
 const MAX_REJECT_BYTES: usize = 1 << 20;
-/// Command-line flags that messages name, and the fields that an upload has for them.
-const FIELDS: [(&str, &str); 9] = [
-    ("csv_column (--csv-column)", "csv_column"),
-    ("--csv-column", "csv_column"),
-    ("--ignore-column", "ignore_column"),
-    ("--column", "the parameter column"),
-    ("--partial", "partial=true"),
-    ("--ground", "the parameter ground"),
-    ("--replace", "replace=true"),
-    ("--force", "force=true"),
-    ("run the same command with --withdrawals-only", "send it again with withdrawals_only=true"),
-];
 
 /// Content that a blocking thread can read twice.
 pub trait Content: Read + Seek + Send + 'static {}
 
 impl<R: Read + Seek + Send + 'static> Content for R {}
 
-fn with_field_names(text: &str) -> String {
-    FIELDS.iter().fold(text.to_owned(), |text, (flag, field)| text.replace(flag, field))
-}
-
 fn bad_file(why: anyhow::Error) -> Error {
-    Error::File(with_field_names(&format!("{why:#}")))
+    let of_file = why.downcast_ref::<dnc_files::ListFileError>().map(Diagnose::reason);
+    let reason = of_file.or_else(|| why.downcast_ref::<Diagnostic>().map(Diagnose::reason));
+    Error::File(reason.unwrap_or_else(|| reason!("file_unreadable")).message(format!("{why:#}")))
 }
 
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> anyhow::Result<T> + Send + 'static) -> Result<T, Error> {
@@ -103,29 +90,31 @@ struct Report {
 impl Report {
     fn new(
         columns: Vec<(String, String)>,
-        notes: Vec<String>,
-        invalid: Vec<(u64, String)>,
+        notes: Vec<Diagnostic>,
+        invalid: Vec<(u64, Diagnostic)>,
         rejects: RejectTable,
     ) -> Self {
         let columns = columns.into_iter().map(|(name, meaning)| UploadColumn { name, meaning }).collect();
-        let result = UploadResult { columns, notes, rejected: rejects.rows, ..UploadResult::default() };
+        let result = UploadResult { columns, diagnostics: notes, rejected: rejects.rows, ..UploadResult::default() };
         let mut report = Self { result, rejects };
         invalid.iter().for_each(|(line, why)| report.name(*line, why));
         report
     }
 
-    fn name(&mut self, line: u64, why: &str) {
+    fn name(&mut self, line: u64, why: &Diagnostic) {
         if self.result.lines.len() < NAMED {
-            self.result.lines.push(UploadLine { line, error: with_field_names(why) });
+            self.result.lines.push(UploadLine { line, error: why.to_string(), reason: why.code.clone() });
         }
     }
 
     fn finish(self) -> UploadResult {
         let Self { mut result, mut rejects } = self;
-        result
-            .notes
-            .extend(rejects.is_truncated.then(|| "only the first 1 MiB of rejected rows is returned".to_owned()));
-        result.notes.iter_mut().for_each(|note| *note = with_field_names(note));
+        result.diagnostics.extend(
+            rejects
+                .is_truncated
+                .then(|| reason!("rejects_truncated").message("only the first 1 MiB of rejected rows is returned")),
+        );
+        result.notes = dnc_diagnostic::messages(&result.diagnostics);
         result.rejects = String::from_utf8_lossy(&rejects.take()).into_owned();
         result
     }

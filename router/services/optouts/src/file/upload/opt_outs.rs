@@ -6,6 +6,7 @@ use anyhow::anyhow;
 use dnc_core::failure::{Invalid, MAX_ID_BYTES};
 use dnc_core::ids::{RequestId, TenantId};
 use dnc_core::suppression::MAX_TEXT;
+use dnc_diagnostic::reason;
 use dnc_files::Purpose;
 use dnc_proto::v1::{UploadRemovalsHeader, UploadResult, UploadSuppressionsHeader};
 use tokio::sync::mpsc;
@@ -93,10 +94,14 @@ async fn apply<F: Future<Output = Result<BulkAnswer, Error>>>(
     })
     .await?;
     if let Some(fault) = survey.fault().filter(|_| !settings.partial && !settings.dry_run) {
-        return Err(bad_file(anyhow!(fault)));
+        return Err(Error::File(fault));
     }
-    let mut report =
-        Report::new(survey.columns, [survey.read_as, survey.warnings].concat(), survey.first_invalid, rejects);
+    let mut report = Report::new(
+        survey.columns,
+        [dnc_files::reading_notes(survey.read_as), survey.warnings].concat(),
+        survey.first_invalid,
+        rejects,
+    );
     report.result.valid = survey.numbers - survey.invalid;
     if settings.dry_run {
         return Ok(report.finish());
@@ -147,15 +152,16 @@ fn read_batches(
 
 fn count(report: &mut Report, lines: &[Line], answer: BulkAnswer) {
     for note in answer.notes {
-        if !report.result.notes.iter().any(|known| known == note) {
-            report.result.notes.push(note.into());
+        if !report.result.diagnostics.contains(&note) {
+            report.result.diagnostics.push(note);
         }
     }
     for (line, item) in lines.iter().zip(answer.items) {
         report.result.removed += item.removed;
         let why = match item.outcome {
             Outcome::Refused(why) => why,
-            _ if item.kept > 0 => "the number has an opt-out that is newer than this request, and it was kept".into(),
+            _ if item.kept > 0 => reason!("newer_opt_out_kept")
+                .message("the number has an opt-out that is newer than this request, and it was kept"),
             _ => {
                 report.result.applied += 1;
                 continue;
@@ -163,6 +169,6 @@ fn count(report: &mut Report, lines: &[Line], answer: BulkAnswer) {
         };
         report.result.rejected += 1;
         report.name(line.line, &why);
-        line.reject(&mut report.rejects, &why);
+        line.reject(&mut report.rejects, &why.message);
     }
 }

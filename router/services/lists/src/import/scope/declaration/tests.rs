@@ -44,9 +44,9 @@ fn covered(
     let mut notes = Vec::new();
     let scope = Scope::settle(registry.kind, &declaration, &lists, &mut notes);
     match scope.map(|scope| scope.coverage(&Counts::new())) {
-        Ok(Coverage::Everywhere(_)) => Ok((None, notes)),
-        Ok(Coverage::Areas(areas)) => Ok((Some(areas.len()), notes)),
-        Err(Error::Coverage(why)) => Err(why),
+        Ok(Coverage::Everywhere(_)) => Ok((None, dnc_diagnostic::messages(&notes))),
+        Ok(Coverage::Areas(areas)) => Ok((Some(areas.len()), dnc_diagnostic::messages(&notes))),
+        Err(Error::Coverage(why)) => Err(why.message),
         Err(other) => panic!("{other}"),
     }
 }
@@ -94,9 +94,9 @@ fn numbers_of_other_places_are_noted_and_none_of_them_is_named() {
 #[test]
 fn where_nobody_knows_the_place_everything_is_nothing_and_it_is_said_what_to_do() {
     for (kind, jurisdiction, remedy) in [
-        (RegistryKind::State, "Texas", "--jurisdiction TX"),
-        (RegistryKind::State, "", "--jurisdiction TX"),
-        (RegistryKind::Federal, "Utopia", "--jurisdiction US"),
+        (RegistryKind::State, "Texas", "such as TX"),
+        (RegistryKind::State, "", "such as TX"),
+        (RegistryKind::Federal, "Utopia", "such as US"),
     ] {
         let registry = registry(kind, jurisdiction, Some(AreaSet::All));
         let refused = covered(&registry, &said(&[], true), &[], &[]).expect_err("nobody knows");

@@ -1,0 +1,56 @@
+//! Adds the flag or command that resolves an error or a note, from `advice.tsv`.
+
+use dnc_diagnostic::{AdviceTable, Diagnose, Diagnostic, Reason};
+
+const ADVICE: AdviceTable = AdviceTable(include_str!("advice.tsv"));
+
+/// A message with its advice.
+pub fn text(diagnostic: &Diagnostic) -> String {
+    ADVICE.render(diagnostic)
+}
+
+/// The notes of a response, from its `diagnostics` and `notes`.
+pub fn notes(diagnostics: &[Diagnostic], notes: &[String]) -> Vec<String> {
+    dnc_diagnostic::received(diagnostics, notes).iter().map(text).collect()
+}
+
+/// An error with its causes and its advice.
+pub fn error(error: &anyhow::Error) -> String {
+    match error.chain().find_map(reason) {
+        Some(reason) => text(&reason.message(format!("{error:#}"))),
+        None => format!("{error:#}"),
+    }
+}
+
+fn reason(error: &(dyn std::error::Error + 'static)) -> Option<Reason> {
+    (error.downcast_ref().map(Diagnostic::reason))
+        .or_else(|| error.downcast_ref().map(dnc_files::ListFileError::reason))
+        .or_else(|| error.downcast_ref().map(dnc_scrub::Error::reason))
+        .or_else(|| error.downcast_ref().map(dnc_compliance::Error::reason))
+        .or_else(|| Some(error.downcast_ref::<dnc_client::Error>()?.diagnostic()?.reason()))
+}
+
+#[cfg(test)]
+mod tests {
+    use dnc_diagnostic::reason;
+    use dnc_proto::status::with_reason;
+    use tonic::{Code, Status};
+
+    use super::*;
+
+    #[test]
+    fn local_and_remote_errors_name_the_flag_once() {
+        let local = dnc_files::ListFileError::ChangeTime { file: "a".into() };
+        let remote =
+            |code| crate::explain(with_reason(&Status::new(code, "no date"), reason!("list_date_missing")).into());
+        for why in [local.into(), remote(Code::InvalidArgument), remote(Code::Unavailable)] {
+            let text = error(&why.context("import failed"));
+            assert_eq!(text.matches("--list-date").count(), 1, "{text}");
+        }
+    }
+
+    #[test]
+    fn the_notes_of_a_router_without_codes_are_still_shown() {
+        assert_eq!(notes(&[], &["the list may be incomplete".into()]), ["the list may be incomplete"]);
+    }
+}

@@ -1,0 +1,47 @@
+//! A front end's own advice for a code.
+
+use crate::Diagnostic;
+
+/// Lines of space-separated codes, a tab, and their advice. `{name}` in the advice is replaced by that parameter.
+pub struct AdviceTable(pub &'static str);
+
+impl AdviceTable {
+    /// The message, followed by the advice for its code and for the code in its parameter `cause`.
+    pub fn render(&self, diagnostic: &Diagnostic) -> String {
+        let cause = diagnostic.params.get("cause").map(ToString::to_string);
+        let advice = cause.iter().chain([&diagnostic.code]).filter_map(|code| {
+            let (_, template) = self.rows().find(|(known, _)| known == code)?;
+            fill(template, diagnostic)
+        });
+        advice.fold(diagnostic.message.clone(), |text, advice| format!("{text} ({advice})"))
+    }
+
+    pub(crate) fn rows(&self) -> impl Iterator<Item = (&str, &str)> {
+        let lines = self.0.lines().filter_map(|line| line.split_once('\t'));
+        lines.flat_map(|(codes, template)| codes.split(' ').map(move |code| (code, template)))
+    }
+}
+
+/// `None` if a parameter is missing.
+fn fill(template: &str, diagnostic: &Diagnostic) -> Option<String> {
+    let part = |(at, part): (usize, &str)| {
+        if at % 2 == 0 { Some(part.to_owned()) } else { diagnostic.params.get(part).map(ToString::to_string) }
+    };
+    template.split(['{', '}']).enumerate().map(part).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::reason;
+
+    #[test]
+    fn advice_is_added_only_for_a_known_code_with_all_of_its_parameters() {
+        let render =
+            |reason: crate::Reason| AdviceTable("a b\tload {name}\nc\tretry").render(&reason.message("failed"));
+        assert_eq!(render(reason!("b", name = "{name}")), "failed (load {name})");
+        assert_eq!(render(reason!("a", name = 7, cause = "c")), "failed (retry) (load 7)");
+        assert_eq!(render(reason!("a")), "failed");
+        assert_eq!(render(reason!("new")), "failed");
+    }
+}

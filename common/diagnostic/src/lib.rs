@@ -1,0 +1,109 @@
+//! Errors, warnings and notes as data: a stable code, typed parameters, and a message for people.
+//!
+//! Programs branch on the code, never on the message. A message says what happened and what to do, but names no flag or form field:
+//! each front end adds that from its own [`AdviceTable`]. `docs/reference/reasons.md` lists every code. Start at [`reason!`].
+
+mod advice;
+mod param;
+#[cfg(test)]
+mod reference;
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::Serialize;
+use utoipa::ToSchema;
+
+pub use self::advice::AdviceTable;
+pub use self::param::{Param, TextList, ToParam, Value};
+
+/// Builds a [`Reason`]: `reason!("list_expired", registry, days = 3)`. A code and its parameter names never change once released.
+/// No parameter may contain a phone number.
+#[macro_export]
+macro_rules! reason {
+    (@value $name:ident) => { $name };
+    (@value $name:ident $value:expr) => { $value };
+    ($code:literal $(, $name:ident $(= $value:expr)?)* $(,)?) => {
+        $crate::Reason::new($code)$(.with(stringify!($name), &$crate::reason!(@value $name $($value)?)))*
+    };
+}
+
+/// The machine-readable part of a [`Diagnostic`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Reason {
+    /// A stable name in snake case.
+    pub code: String,
+    /// The values that a program or a front end needs.
+    pub params: BTreeMap<String, Param>,
+}
+
+/// An error, a warning or a note.
+#[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Message, Serialize, ToSchema)]
+pub struct Diagnostic {
+    /// A stable name for this kind of diagnostic, such as `list_expired`. Later releases may add codes.
+    #[prost(string, tag = "1")]
+    pub code: String,
+    /// A description for people. Its wording may change.
+    #[prost(string, tag = "2")]
+    pub message: String,
+    /// The values that belong to this code, by name.
+    #[prost(btree_map = "string, message", tag = "3")]
+    pub params: BTreeMap<String, Param>,
+}
+
+/// An error that has a code.
+pub trait Diagnose: fmt::Display {
+    /// Its code and parameters.
+    fn reason(&self) -> Reason;
+
+    /// The same with its message.
+    fn diagnostic(&self) -> Diagnostic {
+        self.reason().message(self.to_string())
+    }
+}
+
+impl Reason {
+    /// Use [`reason!`] instead, so that the code appears in the reference.
+    pub fn new(code: &str) -> Self {
+        Self { code: code.into(), params: BTreeMap::new() }
+    }
+
+    /// Adds a parameter.
+    pub fn with(mut self, name: &str, value: &dyn ToParam) -> Self {
+        self.params.insert(name.into(), Param { value: Some(value.to_param()) });
+        self
+    }
+
+    /// Adds the message.
+    pub fn message(self, message: impl Into<String>) -> Diagnostic {
+        Diagnostic { code: self.code, message: message.into(), params: self.params }
+    }
+}
+
+/// The messages alone, for a text field such as `notes`.
+pub fn messages<'a>(diagnostics: impl IntoIterator<Item = &'a Diagnostic>) -> Vec<String> {
+    diagnostics.into_iter().map(|diagnostic| diagnostic.message.clone()).collect()
+}
+
+/// The notes of a response. A router of release 0.3 or earlier sends only their text.
+pub fn received(diagnostics: &[Diagnostic], notes: &[String]) -> Vec<Diagnostic> {
+    if diagnostics.is_empty() {
+        notes.iter().map(|note| reason!("unspecified").message(note)).collect()
+    } else {
+        diagnostics.into()
+    }
+}
+
+impl fmt::Display for Diagnostic {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message)
+    }
+}
+
+impl std::error::Error for Diagnostic {}
+
+impl Diagnose for Diagnostic {
+    fn reason(&self) -> Reason {
+        Reason { code: self.code.clone(), params: self.params.clone() }
+    }
+}

@@ -1,0 +1,102 @@
+//! Errors and notes have the same codes in REST and gRPC, and only REST's own text names REST parameters.
+
+use std::sync::Arc;
+
+use axum::body::{Body, to_bytes};
+use axum::http::Request;
+use dnc_client::Client;
+use dnc_cluster::testing::Fake;
+use dnc_core::failure::Invalid;
+use dnc_proto::v1;
+use serde_json::{Value, json};
+use tonic_types::StatusExt;
+
+use crate::Options;
+use crate::testing::{Oneshot, serve, services};
+
+async fn upload(fake: &Fake, path: &str, file: impl Into<Body>) -> Value {
+    let request = Request::post(format!("/api/v1/dnc/{path}")).header("content-type", "application/octet-stream");
+    let app = services(fake, Options::default(), None).rest(Arc::new(String::new));
+    let response = app.oneshot(request.body(file.into()).unwrap()).await;
+    serde_json::from_slice(&to_bytes(response.into_body(), usize::MAX).await.unwrap()).unwrap()
+}
+
+fn diagnostic<'a>(result: &'a Value, code: &str) -> &'a Value {
+    result["diagnostics"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .find(|it| it["code"] == code)
+        .unwrap_or_else(|| panic!("no {code}: {result}"))
+}
+
+#[tokio::test]
+async fn a_rejected_file_has_a_reason_and_typed_parameters_and_names_no_flag() {
+    for (path, file, reason, params, advice) in [
+        (
+            "import?registry=federal&file_name=a.txt&covers=201",
+            "2015550100\n",
+            "list_date_missing",
+            json!({"file": "a.txt"}),
+            "list_date",
+        ),
+        (
+            "exemptions/upload?source=crm&granted_by=a",
+            "phone,brand,purchase_date,Tier\n",
+            "unknown_columns",
+            json!({"columns": ["Tier"]}),
+            "ignore_column",
+        ),
+        (
+            "suppression/upload?reason=a&added_by=a",
+            "phone\n2015550100\n201555\n",
+            "invalid_opt_out_rows",
+            json!({"count": 1, "cause": "too_few_digits"}),
+            "partial=true",
+        ),
+        ("calls/upload", "to,time\n2015550100,2026-01-05 10:00\n", "time_zone_missing", json!({}), "time_zone="),
+    ] {
+        let problem = upload(&Fake::upgraded(), path, file).await;
+        assert_eq!((&problem["reason"], &problem["params"]), (&json!(reason), &params), "{problem}");
+        let has_advice = |field: &str| problem[field].as_str().unwrap().contains(advice);
+        assert!(has_advice("detail") && !has_advice("message") && !problem.to_string().contains("--"), "{problem}");
+    }
+}
+
+#[tokio::test]
+async fn a_list_that_may_be_cut_off_has_the_codes_that_the_console_guards_on() {
+    let (fake, today) = (Fake::upgraded(), dnc_clock::today());
+    let path = |registry| {
+        format!(
+            "import?registry={registry}&file_name=a.txt&covers=201&list_date={today}&dry_run=true&max_bad_lines=999"
+        )
+    };
+    let numbers: String = (0..10_000).map(|line| format!("201555{line:04}\n")).collect();
+    let result = upload(&fake, &path("federal"), numbers.clone()).await;
+    assert_eq!(diagnostic(&result, "list_may_be_incomplete")["params"]["areas"], json!(["201"]));
+
+    let registry =
+        v1::CreateRegistryRequest { name: "partners".into(), r#type: "partner".into(), ..Default::default() };
+    services(&fake, Options::default(), None).lists.registries.create(registry).await.unwrap();
+    // The result names only the first bad lines.
+    let result = upload(&fake, &path("partners"), numbers + &"x\n".repeat(500) + "2015560000\n20155").await;
+    assert_eq!(diagnostic(&result, "last_line_truncated")["params"]["file"], "a.txt");
+}
+
+#[tokio::test]
+async fn a_grpc_error_has_its_reason_for_our_client_and_for_standard_ones() {
+    let (address, _stop) = serve(&Fake::upgraded(), true).await;
+    let client = Client::new([format!("http://{address}")]).unwrap();
+    let error =
+        client.create_tenant(v1::CreateTenantRequest { name: "A B".into(), ..Default::default() }).await.unwrap_err();
+    let diagnostic = error.diagnostic().unwrap();
+    assert_eq!((&*diagnostic.code, json!(diagnostic.params)), ("invalid_name", json!({"field": "name"})));
+    assert_eq!(error.status().unwrap().get_details_error_info().unwrap().reason, "invalid_name");
+}
+
+#[test]
+fn the_trailers_of_a_long_error_fit_a_standard_clients_limit() {
+    let mut trailers = axum::http::HeaderMap::new();
+    dnc_api::grpc::status(&Invalid::new("items", "a b ".repeat(9_000))).add_header(&mut trailers).unwrap();
+    assert!(trailers.values().map(|value| value.len()).sum::<usize>() < 7_500);
+}
