@@ -1,6 +1,6 @@
-# Binaries that run from here use the release profile; tests and lints use dev, which builds much faster, and the clusters that tests start
-# run the release binary. Both use the whole workspace's features, so dependencies are built once per profile. Packages and images are
-# different: they contain dnc-cli built alone with the dist profile, without test-only features. CARGO_TARGET_DIR can be anywhere.
+# The demo, the tests and the clusters that they start share the dev profile. `make build`, benchmarks and the chaos suite use release.
+# Both use the whole workspace's features, so dependencies are built once per profile. Packages and images contain dnc-cli built alone
+# with the dist profile, without test-only features. CARGO_TARGET_DIR can be anywhere.
 
 # Python writes no files beside its sources.
 export PYTHONDONTWRITEBYTECODE = 1
@@ -15,10 +15,14 @@ DNC = $(CARGO_TARGET_DIR)/release/dnc
 CHAOS = $(CARGO_TARGET_DIR)/release/dnc-chaos
 SIM = $(CARGO_TARGET_DIR)/release/dnc-sim
 BENCH = $(CARGO_TARGET_DIR)/release/dnc-bench
-# The binary for packages and images, and the target that builds it. DNC=PATH on the command line replaces both.
+# The binaries for the demo and tests, and for packages and images, with the targets that build them. PROFILE=release tests the
+# optimized binary. DNC=PATH on the command line replaces both, and builds neither.
 ifeq ($(origin DNC),command line)
+TESTED = $(abspath $(DNC))
 SHIPPED = $(DNC)
 else
+TESTED = $(abspath $(CARGO_TARGET_DIR))/$(if $(filter release,$(PROFILE)),release,debug)/dnc
+BUILD_TESTED = $(if $(filter release,$(PROFILE)),build,debug)
 SHIPPED = $(CARGO_TARGET_DIR)/dist/dnc
 BUILD_SHIPPED = dist
 endif
@@ -26,7 +30,7 @@ SEED ?= 1
 MINUTES ?= 1
 SEEDS ?= 3
 
-.PHONY: help setup areas build dist tools pgo demo test test-upgrade test-upgrade-offline api-test client-test clients test-clients test-hours test-integrations test-console test-helm test-dashboards test-chart deb test-deb test-deb-image image compose-up test-image test-kubernetes lint reference deny bench bench-compare bench-listeners bench-scrub bench-backup flame bench-growth bench-opt-outs bench-exemptions bench-audit bench-events bench-scaling bench-national instructions sim chaos chaos-smoke chaos-mutants fuzz nightly ci
+.PHONY: help setup areas debug build dist tools pgo demo test check test-cluster test-client-mocks test-first-run lint-workflows test-upgrade test-upgrade-offline api-test client-test clients test-clients test-hours test-integrations test-console test-helm test-dashboards test-chart deb test-deb test-deb-image image compose-up test-image test-kubernetes lint reference deny bench bench-compare bench-listeners bench-scrub bench-backup flame bench-growth bench-opt-outs bench-exemptions bench-audit bench-events bench-scaling bench-national instructions sim chaos chaos-smoke chaos-mutants fuzz nightly ci
 
 help:        ## list the targets
 	@grep -E '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/:.*## +/\t/' | expand -t 22
@@ -35,7 +39,11 @@ setup:       ## install the build dependencies (clang, libclang) and build Rocks
 	@tools/setup.sh
 	@tools/rocksdb.sh
 
-build: setup ## build the binary
+# Naming a test target turns on the features of dev-dependencies, so that the tests reuse this build.
+debug: setup ## build the unoptimized binary, for the demo and the tests
+	cargo build --workspace --bin dnc --test cli
+
+build: setup ## build the optimized binary, for production and benchmarks
 	cargo build --release --workspace --bin dnc
 
 dist: setup  ## build the binary for packages and images: dnc-cli alone, with link-time optimization
@@ -47,58 +55,73 @@ tools: setup ## build dnc and the test tools: dnc-bench, dnc-chaos, dnc-sim
 pgo: tools   ## build a faster binary with profile-guided optimization; pass it to other targets as DNC=PATH
 	tools/pgo.sh
 
-demo: build  ## start a cluster, load the sample lists and check some numbers; runs until Ctrl-C
-	DNC=$(DNC) tools/demo.sh
+demo: $(BUILD_TESTED) ## start a cluster, load the sample lists and check some numbers; runs until Ctrl-C
+	DNC=$(TESTED) tools/demo.sh
 
 # $(call run_tests,NEXTEST ARGUMENTS,CARGO TEST ARGUMENTS)
 run_tests = if cargo nextest --version >/dev/null 2>&1; then set -x; cargo nextest run --workspace $(1); else set -x; cargo test --workspace $(2); fi
 # $(call last_release,true|false): the latest release that does, or does not, allow a rolling upgrade.
 last_release = $(shell awk -F'"' '/^commit/ { commit = $$2 } /^rolling = $(1)/ { last = commit } END { print last }' tests/released/releases.toml)
 
-test test-upgrade test-upgrade-offline: export DNC_TESTS_BINARY = $(abspath $(DNC))
-test: build  ## run the tests. ALL=1 adds the slow ones, except the upgrade tests
+test check test-cluster test-upgrade test-upgrade-offline: export DNC_TESTS_BINARY = $(TESTED)
+test: $(BUILD_TESTED) ## run the tests. ALL=1 adds the slow ones, except the upgrade tests
 	@tools/setup.sh --tests
 	@$(call run_tests,--no-fail-fast $(if $(ALL),--run-ignored all -E 'not test(write_this_release_down) and not test(/^upgrade::/)'),--no-fail-fast $(if $(ALL),-- --include-ignored --skip write_this_release_down --skip upgrade::rolling --skip upgrade::offline))
 
-test-upgrade: build ## upgrade a cluster under load from the last release, process by process. Builds that release once
+check: $(BUILD_TESTED) ## run the tests of the crates with uncommitted changes; needs nextest. BASE=main adds those changed since then
+	@tools/setup.sh --tests
+	tools/check.sh $(BASE)
+
+test-cluster: $(BUILD_TESTED) ## run the cluster tests, without building the unit tests. Option: ONLY=PART_OF_A_NAME
+	@$(call run_tests,--test all --no-fail-fast -E 'package(dnc-tests)' $(ONLY),--test all $(ONLY))
+
+test-upgrade: $(BUILD_TESTED) ## upgrade a cluster under load from the last release, process by process. Builds that release once
 	tools/released-binary.sh $(call last_release,true)
 	@$(call run_tests,--test all --run-ignored only upgrade::rolling,--test all -- --ignored upgrade::rolling)
 
-test-upgrade-offline: build ## upgrade a stopped cluster from the last release without rolling upgrades. Builds that release once
+test-upgrade-offline: $(BUILD_TESTED) ## upgrade a stopped cluster from the last release without rolling upgrades. Builds that release once
 	tools/released-binary.sh $(call last_release,false)
 	@$(call run_tests,--test all --run-ignored only upgrade::offline,--test all -- --ignored upgrade::offline)
 
-api-test: build ## test a running router against its OpenAPI document; takes minutes. Option: EXAMPLES=50
-	DNC=$(DNC) tools/schemathesis.sh
+api-test: $(BUILD_TESTED) ## test a running router against its OpenAPI document; takes minutes. Option: EXAMPLES=50
+	DNC=$(TESTED) tools/schemathesis.sh
 
-client-test: build ## test the standard gRPC client with docs/grpc-service-config.json against an overloaded router and a paused one
-	DNC=$(DNC) "$$(tools/python.sh tools/grpc-client.txt)" tools/grpc_client.py
+client-test: $(BUILD_TESTED) ## test the standard gRPC client with docs/grpc-service-config.json against an overloaded router and a paused one
+	DNC=$(TESTED) "$$(tools/python.sh tools/grpc-client.txt)" tools/grpc_client.py
 
 clients:     ## lint and build the Python and Node clients, into clients/ in the target directory; needs Node.js 20
 	tools/clients.sh
 
-test-clients: build clients ## install both client packages, and test them while routers are killed and paused
-	DNC=$(DNC) tests/clients/run.sh
+test-clients: $(BUILD_TESTED) clients ## install both client packages, and test them while routers are killed and paused
+	DNC=$(TESTED) tests/clients/run.sh
 
-test-hours: build ## compare the calling hours of 100,000 queries with an independent model
-	DNC=$(abspath $(DNC)) "$$(tools/python.sh tests/hours/requirements.txt)" -m pytest -q -p no:cacheprovider tests/hours
+test-client-mocks: clients ## the same, only against mock routers
+	tests/clients/run.sh -k test_mock
 
-test-integrations: build ## run the configurations of docs/integrations with Kamailio, nginx and Redis clients; needs Node.js 20
+test-hours: $(BUILD_TESTED) ## compare the calling hours of 100,000 queries with an independent model
+	DNC=$(TESTED) "$$(tools/python.sh tests/hours/requirements.txt)" -m pytest -q -p no:cacheprovider tests/hours
+
+test-integrations: $(BUILD_TESTED) ## run the configurations of docs/integrations with Kamailio, nginx and Redis clients; needs Node.js 20
 	@tools/setup.sh --integrations
-	DNC=$(DNC) tests/integrations/run.sh
+	DNC=$(TESTED) tests/integrations/run.sh
 
-test-console: build ## lint and type-check the console, and test it in Chromium; needs Node.js 20
+test-console: $(BUILD_TESTED) ## lint and type-check the console, and test it in Chromium; needs Node.js 20
 	@tools/setup.sh --console
 	tests/console/run.sh lint
-	DNC=$(DNC) tests/console/run.sh test
+	DNC=$(TESTED) tests/console/run.sh test
+
+test-first-run: $(BUILD_TESTED) ## the same, with only the browser test from the first run to evidence
+	@tools/setup.sh --console
+	tests/console/run.sh lint
+	DNC=$(TESTED) tests/console/run.sh test tests/console/first-run.test.js
 
 test-helm:   ## test the Helm chart against the Kubernetes schemas, and the alert rules and runbooks
 	@tools/setup.sh --rules
 	cd helm/tests && "$$(../../tools/python.sh helm/tests/requirements.txt)" -m pytest -q -p no:cacheprovider --ignore=live --ignore=containers --ignore=kubernetes
 
-test-dashboards: build ## run every dashboard query against a Prometheus that scrapes a cluster
+test-dashboards: $(BUILD_TESTED) ## run every dashboard query against a Prometheus that scrapes a cluster
 	@tools/setup.sh --rules
-	cd helm/tests && DNC=$(abspath $(DNC)) "$$(../../tools/python.sh helm/tests/requirements.txt)" -m pytest -q -p no:cacheprovider --confcutdir=live live
+	cd helm/tests && DNC=$(TESTED) "$$(../../tools/python.sh helm/tests/requirements.txt)" -m pytest -q -p no:cacheprovider --confcutdir=live live
 
 test-chart: $(BUILD_SHIPPED) ## run the chart's pods as containers, and replace, scale and restart them under load; needs root
 	DNC=$(SHIPPED) helm/tests/containers.sh
@@ -131,6 +154,9 @@ lint: setup  ## wording, formatting, clippy, and for new Python files ruff and m
 	cargo clippy --workspace --all-targets -- -D warnings
 	"$$(tools/python.sh tools/lint.txt)" -m ruff check --no-cache
 	"$$(tools/python.sh tools/lint.txt)" -m mypy --cache-dir=/dev/null
+
+lint-workflows: ## lint the GitHub Actions workflows; needs actionlint
+	actionlint
 
 reference: setup ## regenerate docs/reference/ from the code; `make test` fails when it is out of date
 	UPDATE_EXPECT=1 cargo test --workspace --lib --bins reference_is_current
@@ -223,14 +249,22 @@ chaos-mutants: setup ## inject known bugs and report which scenario finds each; 
 fuzz: setup  ## run each fuzz target. Options: FUZZ_SECONDS=600 TARGETS="resp sip"
 	tools/fuzz.sh "$(FUZZ_SECONDS)" $(TARGETS)
 
-nightly:     ## the checks that are too slow for CI: slow tests, upgrades, simulation, API, console, packages, chaos; hours, needs root
-	$(MAKE) test ALL=1
-	$(MAKE) test-upgrade test-upgrade-offline
-	$(MAKE) sim SEEDS=500
-	$(MAKE) api-test EXAMPLES=50 SECONDS_MAX=3600
-	$(MAKE) client-test test-clients test-hours test-integrations instructions test-console test-dashboards test-chart test-image test-deb test-deb-image
-	$(MAKE) fuzz
-	$(MAKE) chaos MINUTES=2
+NIGHTLY = tests interfaces packages faults
+.PHONY: $(addprefix nightly-,$(NIGHTLY))
+nightly:     ## the checks that are too slow for CI, in the four parts below; takes hours, needs root
+	$(MAKE) --keep-going $(addprefix nightly-,$(NIGHTLY))
+
+nightly-tests: ## all tests and both upgrades on the optimized binary, and the instruction counts
+	$(MAKE) test test-upgrade test-upgrade-offline instructions ALL=1 PROFILE=release
+
+nightly-interfaces: ## the API, clients, calling hours, integrations, console and dashboards on the optimized binary
+	$(MAKE) api-test client-test test-clients test-hours test-integrations test-console test-dashboards EXAMPLES=50 SECONDS_MAX=3600 PROFILE=release
+
+nightly-packages: ## the chart, the image and the Debian package
+	$(MAKE) test-chart test-image test-deb test-deb-image
+
+nightly-faults: ## simulation, fuzzing and chaos
+	$(MAKE) sim fuzz chaos SEEDS=500 MINUTES=2
 
 ci:          ## run the CI steps
 	.ci/run

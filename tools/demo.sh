@@ -3,11 +3,11 @@
 #
 #   DEMO_DIR  the data directory (default: ./data); can be reused from an earlier demo
 #   CI=true   use a temporary directory and free ports, and exit at the end: non-zero if a result was unexpected
-#   DNC       the binary (default: release/dnc in the target directory)
+#   DNC       the binary (default: debug/dnc in the target directory)
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-DNC="${DNC:-${CARGO_TARGET_DIR:-target}/release/dnc}"
+DNC="${DNC:-${CARGO_TARGET_DIR:-target}/debug/dnc}"
 samples=docs/samples
 # The lists are dated today, so that the answers do not depend on the day of the run: a list's own date is what
 # counts, and nobody can make it newer than its file says.

@@ -1,16 +1,15 @@
 //! Finds the `dnc` binary that tests start, and makes sure that it is what was built last.
 
-use std::env;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
+use std::{env, fs};
 
 use anyhow::{Context, Result, bail};
 
 /// Names a binary to be used instead, as it is.
 pub const OVERRIDE: &str = "DNC_TESTS_BINARY";
 
-const BUILD: &str = "build it with: cargo build --release --workspace --bins";
+const BUILD: &str = "build it with: make debug, or make tools for the release profile";
 
 /// The `dnc` binary: that of [`OVERRIDE`], or the one beside the running executable or one folder up,
 /// where cargo puts it.

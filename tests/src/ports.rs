@@ -1,61 +1,70 @@
 //! Free loopback ports for the processes of a cluster.
 //!
-//! A port is found by binding it, and given away by letting it go, so another program may take it
-//! in between: whoever starts processes must be ready to try again with others. Ports are taken
-//! from below the range from which the kernel gives ports to outgoing connections: a process that
-//! is down for a moment must find its port free when it comes back.
+//! A process that restarts must find its port still free. So ports are below the kernel's ephemeral range, and a test program
+//! reserves them in blocks, by listening on a block's first port until it exits. An unrelated program can still take one.
 
-use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::ops::Range;
 use std::sync::Mutex;
 
-use anyhow::{Result, bail};
+use anyhow::{Context, Result};
 
-const FIRST: u16 = 12_000;
-const LAST: u16 = 31_999;
+const PORTS: Range<u16> = 12_000..32_000;
+const BLOCK: u16 = 100;
 
-/// Ports that this test program has given away.
-static GIVEN: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
+static ALLOCATOR: Mutex<Allocator> = Mutex::new(Allocator::NEW);
 
-/// A loopback address that nobody listens on, never given twice by this program.
+/// A free loopback address that no other test gets while this program runs.
 pub fn free() -> Result<SocketAddr> {
-    let mut given = GIVEN.lock().expect("nobody panics while holding it");
-    let span = u32::from(LAST - FIRST) + 1;
-    // Programs that run side by side begin in different places.
-    let begin = std::process::id().wrapping_mul(7_919) % span;
-    for step in 0..span {
-        let port = FIRST + u16::try_from((begin + step) % span).expect("below the span");
-        if given.contains(&port) {
-            continue;
-        }
-        given.insert(port);
-        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-        if TcpListener::bind(address).is_ok() {
-            return Ok(address);
+    ALLOCATOR.lock().expect("allocation does not panic").next()
+}
+
+struct Allocator {
+    reservations: Vec<TcpListener>,
+    unused: Range<u16>,
+}
+
+impl Allocator {
+    const NEW: Self = Self { reservations: Vec::new(), unused: 0..0 };
+
+    fn next(&mut self) -> Result<SocketAddr> {
+        let bind = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).ok();
+        loop {
+            if let Some(listener) = self.unused.find_map(bind) {
+                return Ok(listener.local_addr()?);
+            }
+            // Each program starts at another block, so that stray clients of an earlier test rarely reach a later one.
+            let blocks = PORTS.step_by(BLOCK.into());
+            let count = blocks.len();
+            let mut blocks = blocks.cycle().skip(std::process::id() as usize % count).take(count);
+            let reservation = blocks.find_map(bind).with_context(|| format!("no free ports in {PORTS:?}"))?;
+            let first = reservation.local_addr()?.port();
+            self.reservations.push(reservation);
+            self.unused = first + 1..first + BLOCK;
         }
     }
-    bail!("no free port from {FIRST} to {LAST}")
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
 
     #[test]
-    fn no_port_is_given_twice_and_each_can_be_bound() {
-        let ports: Vec<SocketAddr> = (0..50).map(|_| free().expect("a free port")).collect();
-        let different: BTreeSet<_> = ports.iter().collect();
-        assert_eq!(different.len(), ports.len());
-        for port in &ports {
-            TcpListener::bind(port).expect("still free");
-        }
+    fn two_programs_never_get_the_same_port_and_each_port_can_be_bound() {
+        let mut programs = [Allocator::NEW; 2];
+        let ports: BTreeSet<_> = (0..300).map(|at| programs[at % 2].next().unwrap()).collect();
+        assert_eq!(ports.len(), 300);
+        ports.iter().for_each(|port| drop(TcpListener::bind(port).expect("still free")));
     }
 
     #[test]
-    fn a_port_in_use_is_not_given() {
-        let taken = free().expect("a free port");
-        let _held = TcpListener::bind(taken).expect("still free");
-        GIVEN.lock().expect("not poisoned").remove(&taken.port());
-        assert_ne!(free().expect("another port"), taken);
+    fn a_port_in_use_is_skipped() {
+        let mut allocator = Allocator::NEW;
+        let taken = allocator.next().unwrap();
+        let _listener = TcpListener::bind(taken).unwrap();
+        allocator.unused.start = taken.port();
+        assert_ne!(allocator.next().unwrap(), taken);
     }
 }

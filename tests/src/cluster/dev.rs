@@ -22,7 +22,7 @@ pub struct Dev {
     process: Process,
     _folder: TempDir,
     // Let go last: the next cluster may start when this one has ended.
-    _alone: lock::Alone,
+    _lock: lock::MachineLock,
 }
 
 // === impl Dev ===
@@ -30,7 +30,12 @@ pub struct Dev {
 impl Dev {
     /// Starts it on this data folder, and waits until it is ready.
     pub async fn start(binary: &Path, data: &Path) -> Result<Dev> {
-        let alone = lock::Alone::wait().await?;
+        Dev::start_with(binary, data, &[]).await
+    }
+
+    /// The same, with more flags and their values.
+    pub async fn start_with(binary: &Path, data: &Path, more: &[(&str, String)]) -> Result<Dev> {
+        let lock = lock::MachineLock::wait().await?;
         let folder = tempfile::tempdir()?;
         let (grpc, http) = (ports::free()?, ports::free()?);
         let flags = [
@@ -38,7 +43,7 @@ impl Dev {
             ("--grpc-listen", grpc.to_string()),
             ("--http-listen", http.to_string()),
         ];
-        let flags = flags.into_iter().flat_map(|(flag, value)| [flag.to_owned(), value]);
+        let flags = flags.into_iter().chain(more.iter().cloned()).flat_map(|(flag, value)| [flag.to_owned(), value]);
         let process = Process::start(Launch {
             role: Role::Router,
             index: 0,
@@ -51,7 +56,7 @@ impl Dev {
             log_filter: LOG_FILTER.to_owned(),
             around: Around::default(),
         })?;
-        let mut dev = Dev { process, _folder: folder, _alone: alone };
+        let mut dev = Dev { process, _folder: folder, _lock: lock };
         dev.process.wait_ready(READY_LIMIT).await?;
         wait_healthy(dev.rest()).await?;
         Ok(dev)

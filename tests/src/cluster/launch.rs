@@ -27,13 +27,30 @@ pub fn keep_binary(built: &Path, folder: &Path, name: &str) -> Result<PathBuf> {
     Ok(kept)
 }
 
+/// The shards of an unoptimized binary's cluster. The Raft heartbeats of the default 16 would take most of a core.
+const FEW_SHARDS: u32 = 4;
+
+fn is_unoptimized(binary: &Path) -> bool {
+    let version = crate::command::run(&binary.display().to_string(), &["version", "--output", "json"]);
+    version
+        .ok()
+        .and_then(|json| json.parse::<serde_json::Value>().ok())
+        .is_some_and(|version| version["optimized"] == false)
+}
+
 /// Gives every process its place and its folders.
 pub fn plan(folder: &Path, binary: &Path, size: Size, log_filter: &str, places: &mut dyn Places) -> Result<Plan> {
     let maker = Maker { folder, binary, log_filter };
     let mut place = |role, count| -> Result<Vec<Place>> {
         (0..count).map(|index| places.place(Victim { role, index }, &maker.data(role, index))).collect()
     };
-    let voters = place(Role::Meta, size.meta)?;
+    let mut voters = place(Role::Meta, size.meta)?;
+    if is_unoptimized(binary) {
+        // First, so that a test's own setting wins.
+        voters
+            .iter_mut()
+            .for_each(|voter| voter.around.variables.insert(0, ("DNC_SHARDS".into(), FEW_SHARDS.to_string())));
+    }
     let nodes = place(Role::Node, size.nodes)?;
     let routers = place(Role::Router, size.routers)?;
     let voter_list: Vec<String> = voters.iter().enumerate().map(|(index, place)| listed(index, place)).collect();

@@ -75,7 +75,7 @@ pub struct Cluster {
     credentials: Option<Credentials>,
     folder: Option<TempDir>,
     // Let go last: the next cluster may start when all processes have ended.
-    _alone: Option<lock::Alone>,
+    _lock: Option<lock::MachineLock>,
 }
 
 /// Names one process of a cluster.
@@ -119,17 +119,17 @@ impl Cluster {
     }
 
     async fn of(size: Size, filter: &str) -> Result<Cluster> {
-        let alone = lock::Alone::wait().await?;
+        let lock = lock::MachineLock::wait().await?;
         let mut cluster = Cluster::start_beside(size, filter).await?;
-        cluster._alone = Some(alone);
+        cluster._lock = Some(lock);
         Ok(cluster)
     }
 
     /// Starts a cluster whose processes live where `places` puts them, and waits until all of it is ready.
     pub async fn start_in(size: Size, places: &mut dyn Places) -> Result<Cluster> {
-        let alone = lock::Alone::wait().await?;
+        let lock = lock::MachineLock::wait().await?;
         let mut cluster = Cluster::start_in_beside(size, places).await?;
-        cluster._alone = Some(alone);
+        cluster._lock = Some(lock);
         Ok(cluster)
     }
 
@@ -169,7 +169,7 @@ impl Cluster {
             binary: plan.binary,
             credentials: places.credentials(),
             folder: Some(folder),
-            _alone: None,
+            _lock: None,
         };
         for launch in plan.launches {
             let process = Process::start(launch)?;

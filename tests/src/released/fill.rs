@@ -26,7 +26,7 @@ pub async fn fill(router: SocketAddr) -> Result<Vec<Question>> {
     let numbers = listed();
     // The second list changes the first one.
     for list in [&numbers[..], &numbers[LISTED / 10..]] {
-        let list = Value::String(list.join("\n"));
+        let list = Value::String(list.join("\n") + "\n");
         send(router, "default", "POST", "import?registry=federal&list_date=TODAY&file_name=list.csv&covers=201", &list)
             .await?;
     }

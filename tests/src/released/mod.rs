@@ -24,7 +24,7 @@ use figment::providers::{Format, Toml};
 use serde::Deserialize;
 
 pub use self::fill::fill;
-pub use self::write::{EXPORTS, write};
+pub use self::write::{CHANGE_LOG, EXPORTS, write};
 
 /// One release.
 #[derive(Clone, Debug, Deserialize)]

@@ -43,7 +43,11 @@ pub async fn fill(router: SocketAddr) -> Result<Vec<Answer>> {
     .await?;
 
     // Each query, with the fields of its response that change over time.
-    let queries: [(&str, &str, &[&str]); 6] = [
+    let queries: [(&str, &str, &[&str]); 10] = [
+        ("policies", "policies", &["version", "hours_rules", "consent_rules", "holidays", "notes"]),
+        ("policies", "exemptions/2015550161", &[]),
+        ("policies", "suppression?prefix=201", &[]),
+        ("policies", "check/2015550161?brand=south", &[]),
         ("default", "keys", &[]),
         ("default", "webhooks", &[]),
         ("small", "webhooks", &[]),

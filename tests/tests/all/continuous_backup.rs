@@ -56,7 +56,6 @@ fn files(cluster: &Cluster, extension: &str) -> Result<Vec<PathBuf>> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "takes long: make nightly"]
 async fn a_lost_cluster_clears_nobody_and_comes_back_with_every_change_since_its_backup() -> Result<()> {
     let size = Size { meta: 1, nodes: 3, routers: 2 };
     let mut cluster = Cluster::start_in(size, &mut BackedUp(Audited(Loopback, 1))).await?;

@@ -105,3 +105,20 @@ fn the_shipped_binary_is_built_without_test_features() -> Result<()> {
     ensure!(!features.contains_key("dnc-tests"), "the test kit is linked into the binary");
     Ok(())
 }
+
+#[test]
+fn the_check_path_the_server_and_client_commands_keep_their_dependencies_small() -> Result<()> {
+    let manifest = concat!(env!("CARGO_MANIFEST_DIR"), "/../Cargo.toml");
+    for (package, forbidden) in [
+        ("dnc-pipeline", "router/services/|parquet|calamine|opendal"),
+        ("dnc-server", "router/services/|dnc-console|dnc-integrations"),
+        ("dnc-commands", "dnc-router |dnc-server|dnc-node|dnc-meta |rocksdb"),
+        ("dnc-router", "dnc-node|rocksdb|openraft"),
+    ] {
+        let flags = ["tree", "--frozen", "--edges", "normal", "--package", package, "--manifest-path", manifest];
+        let tree = command::run(env!("CARGO"), &flags)?;
+        let found = Regex::new(forbidden)?.find(&tree).map(|found| found.as_str());
+        ensure!(found.is_none(), "{package} depends on {found:?}");
+    }
+    Ok(())
+}

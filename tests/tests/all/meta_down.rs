@@ -14,7 +14,6 @@ use dnc_tests::workload::{Load, Routers, Workload};
 const ENOUGH: usize = 500;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "takes long: make nightly"]
 async fn checks_and_suppressions_go_on_without_the_meta_group() -> Result<()> {
     let load = Load::default();
     let numbers = Numbers::for_clients(load.clients as usize);

@@ -165,7 +165,6 @@ async fn no_check_fails_while_every_process_is_restarted_in_turn() -> Result<()>
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "takes long: make nightly"]
 async fn a_zone_that_was_lost_gets_its_replicas_back_so_that_another_one_can_be_lost() -> Result<()> {
     let mut cluster =
         Cluster::start_in(Size::default(), &mut LoopbackWith(Role::Meta, "DNC_REPLACE_AFTER_S", "10")).await?;

@@ -185,7 +185,6 @@ async fn shards_go_on_from_one_replica_and_who_was_given_up_is_never_believed_ag
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "takes long: make nightly"]
 async fn a_recovery_goes_on_whoever_dies_between_its_steps() -> Result<()> {
     let (mut cluster, numbers) = begun(Cluster::start().await?).await?;
     let name = cluster.name().await?;

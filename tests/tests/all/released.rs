@@ -8,7 +8,7 @@ use dnc_tests::cluster::Dev;
 use dnc_tests::http;
 use dnc_tests::released::answers::{self, Answer};
 use dnc_tests::released::operations::{self, PROOF, PUBLIC_KEY};
-use dnc_tests::released::{EXPORTS, Release, commands, grpc, kept, rest, write};
+use dnc_tests::released::{CHANGE_LOG, EXPORTS, Release, commands, grpc, kept, rest, write};
 use dnc_tests::wait::until;
 use serde_json::json;
 
@@ -101,6 +101,25 @@ async fn the_audit_archive_of_a_release_and_old_and_new_proofs_of_its_records_ve
         operations::write_proof(cluster.rest(), work.path()).await?;
         operations::verify_proof(&dnc()?, work.path(), &public_key).context("a new proof of an old record")?;
         operations::verify_archive(cluster.rest()).await?;
+        cluster.end().await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_change_log_of_a_release_restores_and_answers_as_before() -> Result<()> {
+    let logged: Vec<Release> =
+        kept()?.into_iter().filter(|release| release.folder().join(CHANGE_LOG).exists()).collect();
+    ensure!(!logged.is_empty(), "no release has a {CHANGE_LOG}");
+    for release in logged {
+        let work = tempfile::tempdir()?;
+        release.unpack(CHANGE_LOG, work.path())?;
+        let cluster = Dev::start(&dnc()?, &work.path().join("data")).await?;
+        let request =
+            json!({ "place": format!("file://{}/change-log", work.path().display()), "latest": true, "confirm": true });
+        let restored = http::post(cluster.rest(), "/api/v1/cluster/backups/restore", &request).await?;
+        ensure!(restored.status == 200, "{} {}", restored.status, restored.text());
+        answers::ask_again(cluster.rest(), &answers::restored(answers_of(&release)?)).await?;
         cluster.end().await?;
     }
     Ok(())

@@ -91,7 +91,6 @@ async fn replaced(cluster: &Cluster, name: &ClusterName, node: usize, before: No
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "takes long: make nightly"]
 async fn damaged_nodes_are_whole_again_by_themselves_while_the_others_serve() -> Result<()> {
     let load = Load::default();
     let numbers = Numbers::for_clients(load.clients as usize);

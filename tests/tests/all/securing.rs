@@ -40,7 +40,6 @@ fn clear_connections(metrics: &str) -> f64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "takes long: make nightly"]
 async fn a_clear_cluster_gets_tls_process_by_process_without_a_failed_check() -> Result<()> {
     let mut cluster = Cluster::start_in(Size::default(), &mut Securable(authority(30)?)).await?;
     let (listed, clear) = load(&cluster, &Client::new(cluster.router_urls())?).await?;
