@@ -39,8 +39,9 @@ impl Prompt {
         let mut command = Command::new(&self.binary);
         command.args(line.split(' ')).current_dir(self.folder.path()).env("DNC_ROUTER", url(self.cluster.grpc()));
         let done = command.output().await?;
-        ensure!(done.status.success(), "dnc {line}: {}", String::from_utf8_lossy(&done.stderr));
-        Ok(String::from_utf8(done.stdout)?)
+        let stdout = String::from_utf8(done.stdout)?;
+        ensure!(done.status.success(), "dnc {line}: {}{stdout}", String::from_utf8_lossy(&done.stderr));
+        Ok(stdout)
     }
 
     /// Exactly so many entries of a kind stand.

@@ -25,6 +25,8 @@ use crate::{bar, client, explain, output, rejects, shutdown};
 
 /// Rows that are named because they exempt nobody.
 const SHOWN: usize = 20;
+/// The most text in a request. A retry resends the whole batch, so a slow cluster must be able to write it within one deadline.
+const BATCH_BYTES: usize = 2 << 20;
 
 #[derive(clap::Args)]
 pub struct Import {
@@ -161,8 +163,9 @@ impl Import {
         let halt = stop.child_token();
         let bar = bar::numbers(Some(rows.len() as u64));
         let client = client.clone().with_patience(PATIENCE);
-        let size = PartSize::fitting(rows.iter().map(|row| row.bytes(usual)).max().unwrap_or(0));
-        let parts = stream::iter(rows.chunks(size.items())).take_until(halt.clone().cancelled_owned());
+        let longest = rows.iter().map(|row| row.bytes(usual)).fold(1, usize::max);
+        let batch = (BATCH_BYTES / longest).clamp(1, PartSize::Large.items());
+        let parts = stream::iter(rows.chunks(batch)).take_until(halt.clone().cancelled_owned());
         let answers = parts.map(|part| {
             let items = part.iter().map(|row| row.request(usual)).collect();
             let (source, restore_withdrawn) = (self.source.clone(), self.restore_withdrawn);
@@ -171,7 +174,7 @@ impl Import {
             async move { (part, unless_stopped(stop, client.bulk_grant_exemptions(request)).await) }
         });
         let mut tally = Tally::default();
-        let mut outcome = count_all(answers, size, &halt, |(part, answered)| {
+        let mut outcome = count_all(answers, 1, &halt, |(part, answered)| {
             let counted = tally.add(part, answered);
             bar.set_position(tally.exempted);
             counted.map_err(explain)

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use dnc_client::{Client, Error};
+use dnc_diagnostic::Diagnose;
 use dnc_files::{Options, Purpose};
 use dnc_optouts::file::Fields;
 use dnc_optouts::file::opt_outs::{Line, Survey};
@@ -158,7 +159,9 @@ impl Bulk {
             anyhow::Ok((part, answered))
         });
         let count = |answered: Result<_>| answered.and_then(|(part, came)| run.count(part, came));
-        let done = count_all(answers, PartSize::of(base), &halt, count).await;
+        // With an ID derived from the file, a part has either many rows or long ones. Several could exceed the write deadline.
+        let at_once = if own_id.is_some() { 1 } else { PartSize::of(base).at_once() };
+        let done = count_all(answers, at_once, &halt, count).await;
         bar.finish_and_clear();
         run.rejects.finish()?;
         run.tally.print(deed, self.caller.output, base, numbers)?;
@@ -211,11 +214,11 @@ pub async fn unless_stopped<T>(stop: &CancellationToken, answer: impl Future<Out
 /// under way are waited for.
 pub async fn count_all<T>(
     parts: impl Stream<Item: Future<Output = T>>,
-    size: PartSize,
+    at_once: usize,
     halt: &CancellationToken,
     mut count: impl FnMut(T) -> Result<()>,
 ) -> Result<()> {
-    let mut answers = std::pin::pin!(parts.buffered(size.at_once()));
+    let mut answers = std::pin::pin!(parts.buffered(at_once));
     let mut outcome = Ok(());
     while let Some(answered) = answers.next().await {
         let counted = count(answered);
@@ -232,7 +235,7 @@ pub async fn count_all<T>(
 impl Run<'_> {
     fn count(&mut self, part: Part, answered: Answered) -> Result<()> {
         for line in &part.bad {
-            let why = line.number.err().map_or_else(String::new, |why| why.to_string());
+            let why = line.number.err().map_or_else(String::new, |why| crate::advice::text(&why.diagnostic()));
             self.tally.add_unread(line, why, &mut self.rejects)?;
         }
         match answered {
