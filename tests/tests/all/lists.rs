@@ -7,10 +7,11 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use dnc_core::verdict::{Cause, Verdict};
 use dnc_proto::v1;
-use dnc_tests::cluster::Cluster;
+use dnc_tests::cluster::{Cluster, LoopbackWith, Size};
 use dnc_tests::grpc::{Router, Upload, into_registry, result_of, verdict};
 use dnc_tests::lists::{Held, Lists, States, askable, full_files};
 use dnc_tests::numbers::today;
+use dnc_tests::process::Role;
 use jiff::ToSpan;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -48,7 +49,7 @@ async fn every_answer_is_that_of_one_list_while_lists_change_and_processes_die()
     let states = Arc::new(States::new(states));
     let day = |ago: i32| today().checked_sub(ago.days()).expect("a day");
 
-    let mut cluster = Cluster::start().await?;
+    let mut cluster = Cluster::start_in(Size::default(), &mut LoopbackWith(Role::Meta, "DNC_SHARDS", "16")).await?;
     let routers = [cluster.router(0).await?, cluster.router(1).await?];
     let loaded = load(&routers[0], &full_files(states.held(FIRST), day(4))).await?;
     ensure!(loaded.numbers == NUMBERS as u64, "{loaded:?}");

@@ -253,7 +253,9 @@ impl Exempted {
 
 impl Busy {
     async fn start() -> Result<Busy> {
-        Busy::load(Cluster::start().await?).await
+        // The tests cancel and count moves, so plans need more shards than the harness's default.
+        let mut places = LoopbackWith(Role::Meta, "DNC_SHARDS", "16");
+        Busy::load(Cluster::start_in(Size::default(), &mut places).await?).await
     }
 
     async fn load(cluster: Cluster) -> Result<Busy> {
