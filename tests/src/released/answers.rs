@@ -17,6 +17,9 @@ use crate::http;
 const OF_THE_MOMENT: [&str; 8] =
     ["revision", "checked_at", "age_days", "stale_in_days", "state", "last_sync", "next_sync", "problem"];
 
+/// The fields of a check's `hours` that depend on the time of the request.
+const TIME_OF_DAY: [&str; 6] = ["allowed", "until", "next_allowed", "rule", "reason", "rule_place"];
+
 /// After this time lists are too old unless their registry allows more, and one that is too old is enough.
 const LIST_AGE_MAX: SignedDuration = SignedDuration::from_hours(31 * 24);
 
@@ -180,7 +183,8 @@ impl Comparison {
 /// The `state` of a registry changes over time. That of an API key (which has a role) or a webhook (which has a kind) is stored.
 fn is_of_the_moment(of: &Map<String, Value>, name: &str) -> bool {
     let is_stored = name == "state" && (of.contains_key("role") || of.contains_key("kind"));
-    OF_THE_MOMENT.contains(&name) && !is_stored
+    let is_hours = of.contains_key("next_allowed");
+    (OF_THE_MOMENT.contains(&name) && !is_stored) || (is_hours && TIME_OF_DAY.contains(&name))
 }
 
 /// What later releases say otherwise because it misled: all that is not CLEAR reads as "do not call", and states count business
@@ -239,6 +243,15 @@ mod tests {
         let broken = ["/ name: gone", "/ numbers: was 2, is 3", "/ versions: {\"id\":1} is gone"];
         assert_eq!(compared.broken, broken.map(|what| format!("default: {what}")));
         assert!(compared.verify().is_err());
+    }
+
+    #[test]
+    fn a_calling_window_may_open_but_its_mode_and_consent_must_not_change() {
+        let hours = |allowed: bool, mode: &str| json!({ "allowed": allowed, "next_allowed": null, "mode": mode });
+        assert_eq!(compare(hours(false, "report"), hours(true, "report")), Comparison::default());
+        assert_eq!(compare(hours(true, "enforce"), hours(true, "report")).broken.len(), 1);
+        let consent = |allowed: bool| json!({ "allowed": allowed, "required": "written" });
+        assert_eq!(compare(consent(false), consent(true)).broken.len(), 1);
     }
 
     #[test]
