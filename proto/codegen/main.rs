@@ -22,7 +22,7 @@ use self::declaration::Operation;
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 
 /// Messages that were released with `Eq` and `Hash`. prost derives neither for a message with a map or a list of messages.
-const HASHABLE: [&str; 13] = [
+const HASHABLE: [&str; 14] = [
     "ActivateVersionResponse",
     "AddSuppressionResponse",
     "BackupStatus",
@@ -33,6 +33,7 @@ const HASHABLE: [&str; 13] = [
     "Finding",
     "NumberEvidence",
     "RevokeExemptionResponse",
+    "StartedSync",
     "SuppressionResult",
     "VoterAdded",
     "VoterRemoved",

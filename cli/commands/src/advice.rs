@@ -1,12 +1,26 @@
 //! Adds the flag or command that resolves an error or a note, from `advice.tsv`.
 
 use dnc_diagnostic::{AdviceTable, Diagnose, Diagnostic, Reason};
+use dnc_proto::v1::{BadLine, Objection};
 
 const ADVICE: AdviceTable = AdviceTable(include_str!("advice.tsv"));
 
 /// A message with its advice.
 pub fn text(diagnostic: &Diagnostic) -> String {
     ADVICE.render(diagnostic)
+}
+
+/// A rejected line of a list.
+pub fn bad_line(bad: &BadLine) -> String {
+    text(&Reason::new(&bad.reason).message(format!("bad line: {}:{}: {}", bad.file, bad.line, bad.error)))
+}
+
+/// The alternative to forcing a list that would remove too many numbers.
+pub fn instead_of_force(objections: &[Objection]) -> Option<&'static str> {
+    objections
+        .iter()
+        .any(|objection| objection.kind == "drops")
+        .then_some("to add to a partner, litigation or wireless list instead of replacing it, use dnc import --add")
 }
 
 /// The notes of a response, from its `diagnostics` and `notes`.

@@ -174,7 +174,7 @@ fn total_bytes(files: &[PathBuf]) -> Result<u64> {
 fn text(result: &ImportResult) -> Result<()> {
     let shown = output::thousands;
     for bad in result.bad_lines.iter().take(BAD_LINES_SHOWN) {
-        output::line(format_args!("bad line: {}:{}: {}", bad.file, bad.line, bad.error))?;
+        output::line(crate::advice::bad_line(bad))?;
     }
     if result.failed > BAD_LINES_SHOWN as u64 {
         output::line(format_args!("bad lines: {} total", shown(result.failed)))?;
@@ -232,6 +232,7 @@ fn foreseen(result: &ImportResult) -> Result<()> {
     for objection in &result.objections {
         output::line(format_args!("failed safety check: {}: {}", objection.message, objection.remedy))?;
     }
+    crate::advice::instead_of_force(&result.objections).into_iter().try_for_each(output::line)?;
     let held = if result.objections.is_empty() { "" } else { "; this version would be held unless you pass --force" };
     output::line(format_args!(
         "dry run: {} {what} read for {}, nothing was changed{held}",

@@ -135,6 +135,9 @@ fn show_report(report: &ComplianceReport) -> Result<()> {
     }
     if let Some(audit) = &report.audit {
         output::line(format_args!("{}\n", report_page::summary(audit).join("\n")))?;
+        if !audit.policy_warnings.is_empty() {
+            output::line("To list the policy warnings: dnc calls violations --policy-warnings\n")?;
+        }
     }
     let suppressions = report.suppressions.unwrap_or_default();
     let mut rows = vec![

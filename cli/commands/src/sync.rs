@@ -130,7 +130,10 @@ async fn wait(client: &Client, started: &StartedSync, deadline: Instant) -> Resu
 fn tell(started: &StartedSync) -> Result<()> {
     let name = &started.registry;
     match &started.ended {
-        None if started.sync_id.is_empty() => output::line(format_args!("{name}: not started: {}", started.error)),
+        None if started.sync_id.is_empty() => {
+            let why = started.diagnostic.as_ref().map_or_else(|| started.error.clone(), crate::advice::text);
+            output::line(format_args!("{name}: not started: {why}"))
+        }
         None => output::line(format_args!("{name}: sync {} started; see `dnc sync {name} --history`", started.sync_id)),
         Some(ended) => output::line(format_args!("{name}: {}", in_words(ended))),
     }

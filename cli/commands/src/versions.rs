@@ -88,14 +88,12 @@ pub fn note_failure(why: &Error) {
         return;
     };
     for bad in failure.bad_lines.iter().take(BAD_LINES_SHOWN) {
-        output::note(format_args!("bad line: {}:{}: {}", bad.file, bad.line, bad.error));
+        output::note(crate::advice::bad_line(bad));
     }
     for objection in failure.objections.iter().take(AREAS_SHOWN) {
         output::note(format_args!("failed safety check: {}", objection.message));
     }
-    if failure.objections.iter().any(|objection| objection.kind == "drops") {
-        output::note("to add to a partner, litigation or wireless list instead of replacing it, use dnc import --add");
-    }
+    crate::advice::instead_of_force(&failure.objections).into_iter().for_each(output::note);
     if failure.held_version > 0 {
         let (registry, version) = (&failure.registry, failure.held_version);
         output::note(format_args!("to activate it anyway: dnc registry activate {registry} {version} --force"));

@@ -167,7 +167,9 @@ fn print(report: &Report) -> Result<()> {
     let rows: Vec<Vec<String>> = report.compared.iter().map(row).collect();
     output::table(&["DATA", "SAME", "MISSING", "DIFFERENT", "EXTRA", "CHANGED MEANWHILE"], &rows)?;
     let Report { restore, restore_seconds, .. } = report;
-    restore.notes.iter().try_for_each(|note| output::line(format_args!("note: {}", plain(note))))?;
+    dnc_commands::advice::notes(&restore.diagnostics, &restore.notes)
+        .iter()
+        .try_for_each(|note| output::line(format_args!("note: {}", plain(note))))?;
     output::line(format_args!(
         "restored {} and its change log (changes: {}) in {restore_seconds:.1} s, complete through {}",
         restore.backup.as_ref().map_or("", |backup| &backup.name),

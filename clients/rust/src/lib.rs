@@ -169,6 +169,7 @@ fn describe(status: &Status) -> String {
 /// Why the last attempt failed. A router's message may say that nothing was changed, but an earlier attempt may have been applied.
 fn last_attempt(status: &Status) -> String {
     match dnc_proto::status::diagnostic_of(status) {
+        Some(diagnostic) if diagnostic.code == "write_not_applied" => status.code().to_string(),
         Some(diagnostic) => format!("{}: {}", status.code(), diagnostic.code),
         // Release 0.3 and earlier send only text.
         None => describe(status).split("; nothing was changed").take(1).collect(),

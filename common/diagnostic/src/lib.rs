@@ -63,7 +63,7 @@ pub trait Diagnose: fmt::Display {
 }
 
 impl Reason {
-    /// Use [`reason!`] instead, so that the code appears in the reference.
+    /// For a code that was received. Define a code with [`reason!`], so that it appears in the reference.
     pub fn new(code: &str) -> Self {
         Self { code: code.into(), params: BTreeMap::new() }
     }

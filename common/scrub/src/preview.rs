@@ -21,6 +21,9 @@ pub struct Preview {
     pub tables: Vec<TablePreview>,
     /// What would be skipped or assumed.
     pub notes: Vec<String>,
+    /// The same as `notes`, with codes and parameters.
+    #[schema(required = false)]
+    pub diagnostics: Vec<dnc_diagnostic::Diagnostic>,
 }
 
 /// One table of a lead file.
@@ -54,7 +57,7 @@ pub fn preview(scrub: &Scrub, input: File) -> Result<Preview, Error> {
     let mut collector = Collector::default();
     let notes = dnc_files::leads(&scrub.file_name, input, &scrub.options(), &mut collector, &mut |_| {})?;
     collector.preview.notes.extend(notes);
-    Ok(collector.preview)
+    Ok(Preview { diagnostics: dnc_files::reading_notes(collector.preview.notes.clone()), ..collector.preview })
 }
 
 impl LeadSink for Collector {

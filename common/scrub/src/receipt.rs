@@ -275,7 +275,12 @@ impl Tally {
 fn advice(answer: &v1::PackedAnswer) -> (Diagnostic, String) {
     let (reason, message, advice) = match (answer.missing.first(), answer.verdict()) {
         (Some(missing), _) => (
-            reason!("list_missing", registry = missing.registry, fault = missing.fault),
+            reason!(
+                "list_missing",
+                registry = missing.registry,
+                fault = missing.fault,
+                days_too_old = missing.days_too_old
+            ),
             &*missing.message,
             &*missing.remedy,
         ),

@@ -15,6 +15,9 @@ pub struct StartedSync {
     status: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<String>,
+    /// The same as `error`, with a code and parameters.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    diagnostic: Option<v1::Diagnostic>,
     #[serde(skip_serializing_if = "Option::is_none")]
     ended: Option<v1::SyncRecord>,
 }
@@ -31,6 +34,7 @@ impl From<v1::StartedSync> for StartedSync {
             registry: started.registry,
             sync_id: some(started.sync_id),
             error: some(started.error),
+            diagnostic: started.diagnostic,
             ended: started.ended,
         }
     }

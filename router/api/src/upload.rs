@@ -17,7 +17,7 @@ use prost::bytes::Bytes;
 use tokio::io::{AsyncSeekExt, AsyncWriteExt};
 use tokio::time::{Instant, timeout_at};
 
-use crate::rest::{Problem, essence};
+use crate::rest::{ADVICE, Problem, essence};
 use crate::{Call, Result};
 
 /// The most text that an uploaded workbook may keep in the router's memory.
@@ -159,7 +159,10 @@ pub fn chunks(
 
 /// The REST response to an upload.
 pub fn response(mut result: v1::UploadResult) -> (StatusCode, Json<v1::UploadResult>) {
-    result.notes = result.diagnostics.iter().map(|note| crate::rest::ADVICE.render(note)).collect();
+    result.notes = result.diagnostics.iter().map(|note| ADVICE.render(note)).collect();
+    for line in &mut result.lines {
+        line.error = ADVICE.render(&Reason::new(&line.reason).message(&line.error));
+    }
     (if result.rejected > 0 { StatusCode::MULTI_STATUS } else { StatusCode::OK }, Json(result))
 }
 

@@ -5,7 +5,7 @@ import { listName, sentence } from './words.js';
 
 /** @typedef {Partial<Record<Reason, string | ((params: Record<string, any>) => string)>>} Wordings */
 
-const phoneColumns = 'Use “Phone columns” under More options.';
+const phoneColumns = 'Use “Phone columns”.';
 const ignoredColumns = 'Use “Columns to ignore” under More options.';
 const chooseMeanings = 'Choose the meaning of each column under “More options”, and select Preview.';
 const forceExemption = 'Ask the person who runs dnc to force this exemption.';

@@ -95,8 +95,10 @@ async fn a_grpc_error_has_its_reason_for_our_client_and_for_standard_ones() {
 }
 
 #[test]
-fn the_trailers_of_a_long_error_fit_a_standard_clients_limit() {
+fn a_long_error_keeps_its_end_and_fits_a_standard_clients_limit() {
     let mut trailers = axum::http::HeaderMap::new();
-    dnc_api::grpc::status(&Invalid::new("items", "a b ".repeat(9_000))).add_header(&mut trailers).unwrap();
+    let status = dnc_api::grpc::status(&Invalid::new("items", "a b ".repeat(9_000) + "WARNING"));
+    assert!(status.message().ends_with("WARNING"));
+    status.add_header(&mut trailers).unwrap();
     assert!(trailers.values().map(|value| value.len()).sum::<usize>() < 7_500);
 }

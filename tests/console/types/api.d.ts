@@ -181,6 +181,7 @@ declare namespace Api {
     open: boolean;
     policy: AuditPolicy;
     problem: string | null;
+    problem_code?: string;
     public_key: string | null;
     tenant: string;
     waiting_changes: number;
@@ -334,6 +335,7 @@ declare namespace Api {
   interface SessionInfo {
     authentication_required: boolean;
     rejection?: string | null;
+    rejection_reason?: string | null;
     single_sign_on: boolean;
     user?: SessionUser | null;
   }
@@ -456,6 +458,7 @@ declare namespace Api {
     version: number;
   }
   interface StartedSync {
+    diagnostic?: Diagnostic | null;
     ended?: Sync | null;
     error?: string | null;
     registry: string;
@@ -467,6 +470,7 @@ declare namespace Api {
     resolved: number;
   }
   interface ScrubPreview {
+    diagnostics?: Array<Diagnostic>;
     notes: Array<string>;
     tables: Array<ScrubTablePreview>;
   }

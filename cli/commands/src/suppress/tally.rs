@@ -58,7 +58,7 @@ impl Tally {
             WriteOutcome::Unknown | WriteOutcome::Unspecified => (&mut self.unknown, "unknown"),
         };
         *count += 1;
-        self.name(line, word, result.error, rejects)
+        self.name(line, word, result.diagnostic.as_ref().map_or(result.error, crate::advice::text), rejects)
     }
 
     /// Counts a line that has no number and should.

@@ -5,6 +5,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use dnc_cluster::actor;
+use dnc_diagnostic::reason;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt, TryStreamExt};
 use prost::Message;
@@ -13,6 +14,8 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 use tracing::Instrument;
+
+use super::coded;
 
 /// Progress events that wait for a slow client. Further ones are dropped, except for the result.
 const EVENTS: usize = 64;
@@ -45,7 +48,7 @@ impl<T: Message + Default> Stream for Requests<T> {
 
 /// Decodes a request. gRPC specifies INTERNAL for a message that cannot be parsed.
 pub fn decode<T: Message + Default>(bytes: Bytes) -> Result<T, Status> {
-    T::decode(bytes).map_err(|why| Status::internal(why.to_string()))
+    T::decode(bytes).map_err(|why| coded(Status::internal(why.to_string()), reason!("malformed_request")))
 }
 
 /// Encodes the response of a unary RPC.

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use dnc_core::failure::{Failure, Kind, millis};
+use dnc_diagnostic::Reason;
 use dnc_proto::status::{with_failure, with_reason};
 use dnc_proto::{PUSHBACK_KEY, REQUEST_ID_KEY};
 use tonic::metadata::{Ascii, AsciiMetadataValue, MetadataValue};
@@ -33,9 +34,13 @@ pub fn status(failure: &dyn Failure) -> Status {
     };
     telemetry::error(Api::Grpc, code_name(code));
     let (mut message, mut reason) = (failure.to_string(), failure.reason());
-    message.truncate(message.floor_char_boundary(MAX_MESSAGE_BYTES));
+    if message.len() > MAX_MESSAGE_BYTES {
+        // A warning can follow a long list of rows, so the end is kept too.
+        let (head, tail) = (MAX_MESSAGE_BYTES * 3 / 4, message.len() - MAX_MESSAGE_BYTES / 4);
+        message.replace_range(message.floor_char_boundary(head)..message.ceil_char_boundary(tail), " ... ");
+    }
     reason.params.retain(|_, value| prost::Message::encoded_len(value) <= MAX_PARAM_BYTES);
-    let mut details = ErrorDetails::with_error_info(&reason.code, "dnc", HashMap::new());
+    let mut details = error_info(&reason);
     let mut metadata = tonic::metadata::MetadataMap::new();
     if let Some(wait) = failure.retry_after() {
         details.set_retry_info(Some(wait));
@@ -43,6 +48,15 @@ pub fn status(failure: &dyn Failure) -> Status {
         metadata.insert(PUSHBACK_KEY, AsciiMetadataValue::from(millis(wait)));
     }
     with_reason(&Status::with_error_details_and_metadata(code, message, details, metadata), reason)
+}
+
+/// Adds a reason to a status of the transport, whose code gRPC prescribes.
+pub fn coded(status: Status, reason: Reason) -> Status {
+    with_reason(&Status::with_error_details(status.code(), status.message(), error_info(&reason)), reason)
+}
+
+fn error_info(reason: &Reason) -> ErrorDetails {
+    ErrorDetails::with_error_info(&reason.code, "dnc", HashMap::new())
 }
 
 fn code_name(code: Code) -> &'static str {

@@ -4,7 +4,9 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use dnc_api::grpc::coded;
 use dnc_core::failure::Invalid;
+use dnc_diagnostic::reason;
 use dnc_pipeline::{Ticket, memory_cost};
 use dnc_proto::endpoint::{Access, Endpoint, Weight};
 use dnc_proto::shape::{self, ItemCount};
@@ -85,9 +87,10 @@ impl GuardedBody {
             }
             Err(BadMessage::Missing) => (declared_length(bytes), false),
             Err(BadMessage::TooLong(max)) if !self.is_check_stream() => {
-                return Err(Status::out_of_range(format!(
-                    "the message is larger than this method's limit of {max} bytes"
-                )));
+                return Err(coded(
+                    Status::out_of_range(format!("the message is larger than this method's limit of {max} bytes")),
+                    reason!("body_too_large"),
+                ));
             }
             Err(why) => return Err(status(&why)),
         };
@@ -119,10 +122,10 @@ impl GuardedBody {
             idle.as_mut().reset(Instant::now() + limit);
         }
         ready!(idle.as_mut().poll(context));
-        Poll::Ready(Status::unavailable(format!(
-            "the client sent nothing for {} seconds; start a new call",
-            limit.as_secs()
-        )))
+        Poll::Ready(coded(
+            Status::unavailable(format!("the client sent nothing for {} seconds; start a new call", limit.as_secs())),
+            reason!("timed_out"),
+        ))
     }
 }
 

@@ -7,6 +7,7 @@ use axum::extract::State as Shared;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use dnc_api::rest::{Body, Problem};
 use dnc_core::failure::{Failure, Kind};
+use dnc_diagnostic::Diagnose;
 use dnc_pipeline::jwt::{Credentials, Endpoints, Grant, Identity, SignIn};
 use dnc_pipeline::{Mode, bearer};
 use dnc_proto::API_KEY;
@@ -30,6 +31,9 @@ struct SessionInfo {
     /// Why the request's key or token is not valid.
     #[serde(skip_serializing_if = "Option::is_none")]
     rejection: Option<String>,
+    /// A stable name for `rejection`, such as `key_expired`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rejection_reason: Option<String>,
 }
 
 /// The owner of a key or a token.
@@ -119,10 +123,11 @@ async fn session(Shared(state): Shared<State>, headers: HeaderMap) -> Result<Jso
         None => (None, None),
         Some(Ok(identity)) => (Some(identity.into()), None),
         Some(Err(why)) if why.kind() == Kind::Unavailable => return Err(Problem::of(&why)),
-        Some(Err(why)) => (None, Some(why.to_string())),
+        Some(Err(why)) => (None, Some((why.to_string(), why.reason().code))),
     };
     let (authentication_required, single_sign_on) = (mode == Mode::Required, state.pipeline.sign_in().is_some());
-    Ok(Json(SessionInfo { authentication_required, single_sign_on, user, rejection }))
+    let (rejection, rejection_reason) = rejection.unzip();
+    Ok(Json(SessionInfo { authentication_required, single_sign_on, user, rejection, rejection_reason }))
 }
 
 /// Returns where to sign in with OpenID Connect.

@@ -4,6 +4,7 @@ use dnc_clock::time;
 use dnc_cluster::decide;
 use dnc_core::catalog::Change;
 use dnc_core::ids::TenantId;
+use dnc_diagnostic::Diagnose;
 use dnc_proto::v1;
 use futures::future::BoxFuture;
 
@@ -18,12 +19,12 @@ impl Audit {
         Box::pin(async move {
             let known = self.cluster.known();
             let (audit, tenant) = (&known.catalog.audit, known.catalog.tenants.get(&tenant).ok_or(Error::NotReady)?);
+            let mut problem = self.archiver.as_ref().map(|archiver| archiver.problem()).unwrap_or_default();
             let mut status = v1::AuditStatus {
                 open: audit.log.is_some(),
                 public_key: audit.log.as_ref().map(|log| log.key.clone()).unwrap_or_default(),
                 waiting_changes: audit.waiting.len() as u64,
                 has_archive: self.has_archive(),
-                problem: self.archiver.as_ref().map(|archiver| archiver.problem()).unwrap_or_default(),
                 tenant: tenant.name.clone(),
                 policy: Some(dnc_api::messages::audit_policy(&tenant.audit)),
                 ..v1::AuditStatus::default()
@@ -32,10 +33,10 @@ impl Audit {
                 match Head::read(&self.cluster).await {
                     Ok(Head { drained_ms: 0, .. }) => {}
                     Ok(head) => (status.entries, status.archived_at) = (head.tree.size, time(head.drained_ms)),
-                    Err(why) => status.problem = why.to_string(),
+                    Err(why) => problem = why.diagnostic(),
                 }
             }
-            Ok(status)
+            Ok(v1::AuditStatus { problem: problem.message, problem_code: problem.code, ..status })
         })
     }
 

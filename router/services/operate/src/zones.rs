@@ -117,7 +117,10 @@ impl<'a> Zones<'a> {
         });
         let unzoned = self.unzoned.iter().map(|node| Problem {
             severity: Severity::Notice,
-            what: reason!("node_without_zone", node).message(format!("node {node} has no zone and counts as being in a separate one, so the loss of a zone may do more harm than shown")),
+            what: reason!("node_without_zone", node).message(format!(
+                "node {node} has no zone and counts as being in a separate one, so the loss of a zone may do more \
+             harm than shown"
+            )),
             advice: "restart it with --zone".into(),
         });
         of_shards.chain(of_voters).chain(unzoned).collect()

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use dnc_api::grpc::{Requests, Responses};
+use dnc_api::grpc::{Requests, Responses, coded};
 use dnc_api::upload::UploadError;
 use dnc_api::{Call, Result};
 use dnc_core::failure::Invalid;
 use dnc_core::ids::TenantId;
+use dnc_diagnostic::reason;
 use dnc_proto::v1;
 use dnc_proto::v1::scrub_request::Part;
 use dnc_proto::v1::scrub_response::Event;
@@ -50,7 +51,7 @@ impl ScrubApi {
         let outcome = tokio_util::task::AbortOnDropHandle::new(tokio::spawn(task.in_current_span()));
         let outcome = futures::stream::once(outcome).filter_map(async |outcome| match outcome {
             Ok(outcome) => outcome.err().map(|why| Err(Status::from(why))),
-            Err(_) => Some(Err(Status::internal("the scrub failed unexpectedly"))),
+            Err(_) => Some(Err(coded(Status::internal("the scrub failed unexpectedly"), reason!("internal")))),
         });
         Ok(ReceiverStream::new(received).chain(outcome).boxed())
     }

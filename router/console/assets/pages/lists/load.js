@@ -35,7 +35,10 @@ const FEDERAL_DAYS = 31;
 const TAKES_ADDITIONS = ['litigation', 'partner', 'wireless'];
 
 /** Such a file lacks more than its last line. @param {Api.Import} found */
-const isTruncated = (found) => notesOf(found).some((it) => is(it, 'last_line_truncated'));
+const isTruncated = (found) =>
+  notesOf(found).some((it) => is(it, 'last_line_truncated')) ||
+  // A router of release 0.3 sends no reasons.
+  found.bad_lines.some((it) => !it.reason && `${it.error}${found.rejects}`.includes('the last line may be truncated'));
 
 /** @param {string} type @param {string} message the router's, which names the file */
 const incomplete = (type, message = '') =>

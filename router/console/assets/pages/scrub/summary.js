@@ -24,10 +24,12 @@ function remedy(cause) {
       " Import your consents, or name the calls' brand or technology. ",
       link('Go to Exemptions', '#/exemptions'),
     ];
-  if (is(cause, 'restore_unconfirmed')) return [text, ' ', link('Go to Backups', '#/backups')];
+  if (is(cause, 'restore_unconfirmed'))
+    return [text, ' Re-enter the later opt-outs, then confirm the restore. ', link('Go to Backups', '#/backups')];
   if (!is(cause, 'list_missing')) return [text, ' ', link('See what needs attention', '#/')];
   const { registry, fault } = /** @type {Record<string, string>} */ (cause.params);
-  const isPlain = registry && fault in FAULTS;
+  const isDatedAhead = fault === 'stale' && !cause.params?.days_too_old;
+  const isPlain = registry && fault in FAULTS && !isDatedAhead;
   return [isPlain ? `The ${listName({ registry })} ${FAULTS[fault]}.` : text, ' ', link('Go to DNC lists', '#/lists')];
 }
 

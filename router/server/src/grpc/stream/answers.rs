@@ -4,6 +4,8 @@ use std::convert::Infallible;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
+use dnc_api::grpc::coded;
+use dnc_diagnostic::reason;
 use hyper::HeaderMap;
 use hyper::body::{Body, Bytes, Frame};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
@@ -53,7 +55,7 @@ impl Body for Answers {
             }
             Some(Err(end)) => end,
             // Whoever has no answer to a number must not take this for a good end.
-            None => Status::internal("the check stream ended unexpectedly"),
+            None => coded(Status::internal("the check stream ended unexpectedly"), reason!("internal")),
         };
         self.is_over = true;
         let mut trailers = HeaderMap::new();

@@ -13,6 +13,8 @@ mod tests;
 use std::error::Error;
 use std::sync::Arc;
 
+use dnc_api::grpc::coded;
+use dnc_diagnostic::reason;
 use dnc_meta_client::trace::Parent;
 use dnc_pipeline::{Rejection, Ticket};
 use futures::stream::FuturesOrdered;
@@ -53,7 +55,9 @@ where
 {
     let (head, body) = request.into_parts();
     if head.headers.get(ENCODING).is_some_and(|encoding| encoding != IDENTITY) {
-        let mut refused = Status::unimplemented("compressed messages are not supported").into_http();
+        let mut refused =
+            coded(Status::unimplemented("compressed messages are not supported"), reason!("unsupported_encoding"))
+                .into_http();
         refused.headers_mut().insert(ACCEPT_ENCODING, HeaderValue::from_static(IDENTITY));
         return refused;
     }
@@ -126,7 +130,7 @@ async fn pump(
             }
             _ = window.acquire(), if end.is_none() && !has_room => {}
             () = stop.cancelled(), if end.is_none() => {
-                end = Some(Err(Status::unavailable("this router is shutting down")));
+                end = Some(Err(coded(Status::unavailable("this router is shutting down"), reason!("shutting_down"))));
             }
             else => break,
         }

@@ -19,6 +19,7 @@ use std::time::Duration;
 
 use dnc_clock::{self as clock, now_ms};
 use dnc_cluster::SharedCluster;
+use dnc_diagnostic::{Diagnose, Diagnostic};
 use dnc_proof::checkpoint::Checkpoint;
 use dnc_proof::entry::Statement;
 use dnc_remote::SyncOptions;
@@ -57,7 +58,7 @@ pub struct Archiver {
     id: u64,
     /// One round at a time.
     turn: tokio::sync::Mutex<()>,
-    problem: Mutex<String>,
+    problem: Mutex<Diagnostic>,
     inventory: tokio::sync::Mutex<Inventory>,
 }
 
@@ -87,7 +88,7 @@ impl Archiver {
     }
 
     /// Why the last regular round has failed; empty if it has not.
-    pub fn problem(&self) -> String {
+    pub fn problem(&self) -> Diagnostic {
         self.problem.lock().clone()
     }
 
@@ -150,12 +151,12 @@ impl Archiver {
 
     /// Remembers what is wrong, and says so once.
     fn note(&self, failed: Option<&Error>) {
-        let now = failed.filter(|why| !matches!(why, Error::Overtaken)).map(Error::to_string).unwrap_or_default();
+        let now = failed.filter(|why| !matches!(why, Error::Overtaken)).map(Error::diagnostic).unwrap_or_default();
         let is_new = std::mem::replace(&mut *self.problem.lock(), now.clone()) != now;
         // Each new cluster begins without a log, and below its level.
         let is_early = matches!(failed, Some(Error::NotReady | Error::Change(_)))
             && self.cluster.known().catalog.audit.log.is_none();
-        if is_new && !now.is_empty() && !is_early {
+        if is_new && !now.code.is_empty() && !is_early {
             tracing::warn!("failed to archive audit records: {now}");
         }
     }

@@ -107,7 +107,7 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
             if std::mem::take(&mut is_header) || batches.is_closed() {
                 return;
             }
-            match cells.as_ref().map_err(ToString::to_string).and_then(|cells| reader.call(cells)) {
+            match cells.as_ref().map_err(Diagnose::diagnostic).and_then(|cells| reader.call(cells)) {
                 Ok(call) => {
                     result.valid += u64::from(call.is_some());
                     batch.extend(call);
@@ -118,8 +118,8 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
                     rejects.add(cells, &format!("line {line}: {error}"));
                     result.lines.extend((result.lines.len() < NAMED).then_some(UploadLine {
                         line,
-                        error,
-                        reason: reason!("invalid_row").code,
+                        error: error.message,
+                        reason: error.code,
                     }));
                 }
             }
@@ -172,7 +172,7 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
             notes.push(reason!("month_first").message("dates are read with the month first, as in the US"));
         }
         if fails(&times, BadTime::NoZone) {
-            return Err(Error::File(reason!("time_zone_missing").message(BadTime::NoZone.to_string())));
+            return Err(Error::File(BadTime::NoZone.diagnostic()));
         }
         let (reading, now_ms, unread) = (self.reading.clone(), dnc_clock::now_ms(), BTreeMap::new());
         Ok((
@@ -198,15 +198,16 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
 
 impl RowReader {
     /// The call of a row; `None` for an inbound one.
-    fn call(&mut self, cells: &[String]) -> Result<Option<MadeCall>, String> {
+    fn call(&mut self, cells: &[String]) -> Result<Option<MadeCall>, Diagnostic> {
         let direction = self.columns.cell("direction", cells).to_lowercase();
         if direction == "in" || ["inbound", "incoming", "internal"].iter().any(|word| direction.contains(word)) {
             self.inbound += 1;
             return Ok(None);
         }
         let number = phone_number(self.columns.cell("phone_number", cells), &self.reading);
-        let number = number.ok_or("the called number is missing or invalid")?;
-        let (time, is_repeated) = self.times.read(&self.columns.time(cells)).map_err(|why| why.to_string())?;
+        let number =
+            number.ok_or_else(|| reason!("invalid_number").message("the called number is missing or invalid"))?;
+        let (time, is_repeated) = self.times.read(&self.columns.time(cells)).map_err(|why| why.diagnostic())?;
         let mut call = MadeCall { phone_number: number.to_string(), called_at: time.to_string(), ..self.usual.clone() };
         let filled = self.columns.fields.iter().zip(cells).filter(|(_, cell)| !cell.is_empty());
         for (field, cell) in filled.filter_map(|(field, cell)| Some(((*field)?, cell))) {
@@ -214,7 +215,7 @@ impl RowReader {
                 *self.unread.entry(field).or_default() += 1;
             }
         }
-        Call::parse(call.clone(), self.now_ms).map_err(|why| why.to_string())?;
+        Call::parse(call.clone(), self.now_ms).map_err(|why| why.diagnostic())?;
         self.span = Some(self.span.map_or((time, time), |(first, last)| (first.min(time), last.max(time))));
         self.repeated_times += u64::from(is_repeated);
         Ok(Some(call))

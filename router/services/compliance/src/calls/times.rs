@@ -1,5 +1,6 @@
 //! The times of a call log: with an offset, local, or since 1970.
 
+use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_files::{Dates, LineError};
 use jiff::Timestamp;
 use jiff::tz::{AmbiguousOffset, Offset, TimeZone};
@@ -79,6 +80,16 @@ fn since_1970(text: &str) -> Option<Timestamp> {
     let digits = format!("{whole}{fraction:0<3}");
     let is_time = matches!(whole.len(), 10 | 13 | 16) && digits.bytes().all(|byte| byte.is_ascii_digit());
     Timestamp::from_millisecond(digits.get(..13).filter(|_| is_time)?.parse().ok()?).ok()
+}
+
+impl Diagnose for BadTime {
+    fn reason(&self) -> Reason {
+        match self {
+            Self::NoZone => reason!("time_zone_missing"),
+            Self::DayOrMonth => reason!("ambiguous_date"),
+            Self::Skipped | Self::Form => reason!("invalid_date"),
+        }
+    }
 }
 
 #[cfg(test)]

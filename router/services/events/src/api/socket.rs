@@ -11,6 +11,7 @@ use axum::response::Response;
 use dnc_api::Call;
 use dnc_api::rest::{Problem, Tenant, TenantHeader, parameter_problem};
 use dnc_core::failure::Invalid;
+use dnc_diagnostic::Diagnose;
 use dnc_proto::{API_KEY, TENANT_KEY, v1};
 use serde::Deserialize;
 use serde_json::json;
@@ -123,8 +124,14 @@ async fn answer(subscriber: &mut Subscriber, request: &[u8]) -> Message {
         }
     };
     answered.unwrap_or_else(|why| {
-        let mut refusal = subscription
-            .say("dnc.stream.error", json!({ "code": Problem::of(&why).code(), "message": why.to_string() }));
+        let reason = why.reason();
+        let data = json!({
+            "code": Problem::of(&why).code(),
+            "reason": reason.code,
+            "params": reason.params,
+            "message": why.to_string(),
+        });
+        let mut refusal = subscription.say("dnc.stream.error", data);
         // Whoever keeps the cursor of each message must not lose the one that was refused.
         refusal.cursor.clear();
         refusal

@@ -7,6 +7,7 @@ use dnc_api::{Call, Result};
 use dnc_core::failure::Invalid;
 use dnc_core::ids::TenantId;
 use dnc_core::registry::RegistryKind;
+use dnc_diagnostic::Diagnose;
 use dnc_proto::v1;
 
 use crate::ListsApi;
@@ -36,7 +37,12 @@ impl ListsApi {
             let left = until.saturating_duration_since(tokio::time::Instant::now());
             answer.push(match outcome {
                 Ok(started) => begun(self, started, left).await,
-                Err(why) => v1::StartedSync { registry, error: why.to_string(), ..v1::StartedSync::default() },
+                Err(why) => v1::StartedSync {
+                    registry,
+                    error: why.to_string(),
+                    diagnostic: Some(why.diagnostic()),
+                    ..v1::StartedSync::default()
+                },
             });
         }
         Ok(v1::StartSyncResponse { started: answer })
@@ -78,6 +84,7 @@ async fn begun(api: &ListsApi, started: Started, wait: Duration) -> v1::StartedS
         sync_id: id(started.sync),
         registry: started.name,
         error: String::new(),
+        diagnostic: None,
         ended: ended.as_ref().map(messages::sync),
     }
 }

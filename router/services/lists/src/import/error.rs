@@ -70,7 +70,7 @@ pub enum Error {
     #[error("there is no registry of this name")]
     UnknownRegistry,
     /// A registry whose entries change one by one.
-    #[error("cannot import a list into a registry of type {0}; add opt-outs with `dnc suppress bulk-add` instead")]
+    #[error("cannot import a list into a registry of type {0}; import the file as opt-outs instead")]
     LiveRegistry(RegistryKind),
     /// As many imports as may run are running.
     #[error("too many imports are running (limit: {max}); try again later")]
@@ -296,7 +296,7 @@ impl Diagnose for Error {
             Self::Outdated(..) => reason!("version_superseded"),
             Self::NoWayBack(..) => reason!("no_rollback_target"),
             Self::UnknownRegistry => reason!("registry_not_found"),
-            Self::LiveRegistry(..) => reason!("not_for_registry_type"),
+            Self::LiveRegistry(..) => reason!("is_opt_out_registry"),
             Self::TooMany { max: limit } => reason!("too_many_jobs", limit),
             Self::NotReady => reason!("not_ready"),
             Self::NotReceived(..) | Self::Silent(..) => reason!("upload_interrupted"),

@@ -198,7 +198,7 @@ impl Imports {
         }
         if asked.remove && (registry.kind != RegistryKind::Litigation || registry.active.is_none()) {
             return Err(Error::DoesNotFit(
-                reason!("nothing_to_remove")
+                reason!("not_for_registry_type")
                     .message("only numbers that were added to a litigation registry manually can be removed"),
             ));
         }

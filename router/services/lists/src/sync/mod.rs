@@ -138,7 +138,8 @@ impl Syncs {
     }
 
     /// The same, with what opens keys of providers.
-    pub fn with_secrets(self, secrets: Secrets) -> Self {
+    #[cfg(test)]
+    fn with_secrets(self, secrets: Secrets) -> Self {
         Self { secrets, ..self }
     }
 

@@ -55,7 +55,7 @@ pub fn of(names: &[String], asked: &ReadOptions) -> Result<Vec<Column>> {
     // Before any name is shown: without a header, they are the names and numbers of people.
     let has_number = names.iter().any(|name| name.bytes().filter(u8::is_ascii_digit).count() >= 7);
     const NO_HEADER: &str = "the first line must name the columns, such as phone_number,purchase_date";
-    ensure!(!has_number, NO_HEADER);
+    ensure!(!has_number, reason!("header_missing").message(NO_HEADER));
     for mapping in &asked.mappings {
         let is_field = PHONE.contains(&mapping.field.as_str())
             || Column::named(&mapping.field).is_some_and(|column| !matches!(column, Column::Ignored));

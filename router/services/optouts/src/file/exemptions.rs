@@ -7,7 +7,7 @@ use std::io::{Read, Seek};
 use anyhow::{Context, Result, anyhow, ensure};
 use dnc_core::exemption::Ground;
 use dnc_core::number::PhoneNumber;
-use dnc_diagnostic::{Diagnostic, reason};
+use dnc_diagnostic::{Diagnose, Diagnostic, reason};
 use dnc_files::spreadsheet::original;
 use dnc_files::{Dates, LineError, Options, is_placeholder_date, phone_number, table};
 use dnc_proto::v1::GrantExemptionRequest;
@@ -138,7 +138,7 @@ pub fn read(
         let before = rows.len();
         let done = match &cells {
             Ok(cells) => exemptions(line, &layout, cells, asked, &mut rows),
-            Err(why) => Err(why.to_string()),
+            Err(why) => Err(why.diagnostic()),
         };
         let Err(why) = done else {
             undated += u64::from(rows.len() == before);
@@ -150,7 +150,7 @@ pub fn read(
         );
         bad += 1;
         if first_invalid.len() < NAMED {
-            first_invalid.push((line, reason!("invalid_row").message(&why)));
+            first_invalid.push((line, why.clone()));
         }
         let why = format!("line {line}: {why}");
         let cell = |at: usize| cells.get(at).map_or("", String::as_str);
@@ -166,7 +166,10 @@ pub fn read(
     let (all, conflict) = latest(rows);
     let (over, rows): (Vec<Row>, Vec<Row>) = all.into_iter().partition(|row| row.has_ended);
     let fault = (bad > 0)
-        .then(|| reason!("invalid_exemption_rows", count = bad).message(format!("{}{more}", named.join("; "))))
+        .then(|| {
+            reason!("invalid_exemption_rows", count = bad, cause = first_invalid[0].1.code)
+                .message(format!("{}{more}", named.join("; ")))
+        })
         .or(conflict);
     // A header without rows is a quiet day, unless it would withdraw everything.
     let is_quiet = asked.only.is_none() && undated == 0;
@@ -226,19 +229,23 @@ fn exemptions(
     cells: &[String],
     asked: &ReadOptions,
     rows: &mut Vec<Row>,
-) -> Result<(), String> {
+) -> Result<(), Diagnostic> {
     let (mut one, mut days) = (GrantExemptionRequest::default(), Vec::new());
     for (column, cell) in layout.columns.iter().zip(cells).filter(|(_, cell)| !cell.is_empty()) {
         match column {
             Column::Phone => {
-                one.phone_number = layout.number(cell).ok_or("not a valid number of the default country")?
+                one.phone_number = layout
+                    .number(cell)
+                    .ok_or_else(|| reason!("invalid_number").message("not a valid number of the default country"))?
             }
             Column::Since => original(cell).clone_into(&mut one.since),
             Column::Basis => one.ground = cell.to_lowercase().replace([' ', '-'], "_"),
             Column::Field(_, field) => original(cell).clone_into(field(&mut one)),
             Column::Day(ground) => days.push((ground.as_str().to_owned(), cell.clone())),
             Column::Ignored | Column::Company => {}
-            Column::Nameless => return Err("a value is in a column that has no header".into()),
+            Column::Nameless => {
+                return Err(reason!("header_missing").message("a value is in a column that has no header"));
+            }
         }
     }
     let usual = &asked.usual;
@@ -247,21 +254,21 @@ fn exemptions(
         days.push((if ground.is_empty() { usual.ground.clone() } else { ground }, since));
     }
     if days.is_empty() {
-        return Err("the date is missing".into());
+        return Err(reason!("date_missing").message("the date is missing"));
     }
     if let Some(only) = &asked.only {
         let source = std::mem::take(&mut one.source);
         if !source.is_empty() && source != *only {
-            return Err(format!("the source column must be empty or {only:?}, the source being replaced"));
+            return Err(reason!("other_source")
+                .message(format!("the source column must be empty or {only:?}, the source being replaced")));
         }
     }
     let has_ended = one.expires_at.parse::<Timestamp>().is_ok_and(|end| end <= asked.begins);
     if has_ended && asked.only.is_none() {
-        return Err(
+        return Err(reason!("exemption_expired").message(
             "expires_at is past or within 1 hour; to end an existing exemption, revoke it, or import a file that \
-         replaces its source"
-                .into(),
-        );
+             replaces its source",
+        ));
     }
     let number = std::mem::take(&mut one.phone_number);
     let says_more = one != GrantExemptionRequest::default();
@@ -273,18 +280,18 @@ fn exemptions(
             continue;
         }
         let since = layout.dates.day(&since).map_err(|why| match why {
-            LineError::DayOrMonth => "ambiguous day and month: use YYYY-MM-DD",
-            _ => "invalid date: use YYYY-MM-DD",
+            LineError::DayOrMonth => reason!("ambiguous_date").message("ambiguous day and month: use YYYY-MM-DD"),
+            _ => reason!("invalid_date").message("invalid date: use YYYY-MM-DD"),
         })?;
         if since > asked.today {
-            return Err("the date is in the future".into());
+            return Err(reason!("date_in_future").message("the date is in the future"));
         }
         let mut whole =
             GrantExemptionRequest { phone_number: number.clone(), ground, since: since.to_string(), ..one.clone() };
         if has_ended {
             whole.expires_at.clear();
         }
-        let (number, ground) = check_exemption(whole).map_err(|why| why.to_string())?;
+        let (number, ground) = check_exemption(whole).map_err(|why| why.diagnostic())?;
         rows.push(Row { line, number, ground, since, has_ended, said: says_more.then(|| Box::new(one.clone())) });
     }
     Ok(())

@@ -63,7 +63,10 @@ impl Suppressions {
     /// A warning if a request date was given and the cluster cannot store it yet.
     pub(super) async fn date_note(&self, has_date: bool) -> Option<Diagnostic> {
         (has_date && !self.cluster.reaches_level(TENANT_ISOLATION).await).then(|| {
-            reason!("request_date_not_stored").message("the request date was not stored, because the cluster's upgrade is not finalized; the opt-out is dated today")
+            reason!("request_date_not_stored").message(
+                "the request date was not stored, because the cluster's upgrade is not finalized; the opt-out is \
+             dated today",
+            )
         })
     }
 
