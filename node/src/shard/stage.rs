@@ -86,7 +86,10 @@ pub fn amend(edits: &[Edit], parent: &Resident, staged: &Blocks) -> (Difference,
     for edit in edits {
         let old = parent.block(edit.block).unwrap_or(&empty);
         let current = staged.get(&edit.block).unwrap_or(old);
-        each.push(difference.record(edit.block, old, current.edited(&edit.add, &edit.drop)));
+        // A restore adds every block to an empty version, which needs no bitmap pass.
+        let is_new = current.is_empty() && edit.drop.is_empty();
+        let edited = if is_new { edit.add.clone() } else { current.edited(&edit.add, &edit.drop) };
+        each.push(difference.record(edit.block, old, edited));
     }
     (difference, each)
 }
