@@ -158,8 +158,6 @@ impl Population {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use super::*;
 
     #[test]
@@ -172,7 +170,8 @@ mod tests {
     fn exactly_as_many_numbers_are_listed_as_were_asked_for() {
         for numbers in [1, 791, 792, 100_001] {
             let population = Population::new(7, vec![201, 305], numbers).unwrap();
-            let listed: BTreeSet<u64> = (0..2).flat_map(|place| population.listed_in(place)).collect();
+            let listed: Vec<u64> = (0..2).flat_map(|place| population.listed_in(place)).collect();
+            assert!(listed.is_sorted());
             assert_eq!(listed.len() as u64, numbers);
         }
     }
@@ -181,13 +180,14 @@ mod tests {
     fn hits_are_in_the_lists_and_misses_are_not() {
         for numbers in [5, 50_000, 1_584 * 9_999] {
             let population = Population::new(7, vec![201, 305], numbers).unwrap();
-            let listed: BTreeSet<u64> = (0..2).flat_map(|place| population.listed_in(place)).collect();
+            let listed: Vec<u64> = (0..2).flat_map(|place| population.listed_in(place)).collect();
+            assert!(listed.is_sorted());
             let mut random = Random::new(1);
             for _ in 0..1_000 {
                 let hit = population.hit(&mut random);
-                assert!(hit.listed && listed.contains(&(hit.digits - COUNTRY)));
+                assert!(hit.listed && listed.binary_search(&(hit.digits - COUNTRY)).is_ok());
                 let miss = population.miss(&mut random);
-                assert!(!miss.listed && !listed.contains(&(miss.digits - COUNTRY)));
+                assert!(!miss.listed && listed.binary_search(&(miss.digits - COUNTRY)).is_err());
             }
         }
     }
