@@ -148,10 +148,12 @@ test-image: $(BUILD_SHIPPED) ## test the image and the Compose file while contai
 test-kubernetes: $(BUILD_SHIPPED) ## test the chart under load on a local Kubernetes; needs root. Builds Kubernetes once
 	DNC=$(SHIPPED) tools/kubernetes/test.sh
 
+# The second clippy run has the features of `make build`, without those that only tests turn on.
 lint: setup  ## wording, formatting, clippy, and for new Python files ruff and mypy; warnings denied
 	tools/words.sh
 	cargo fmt --all --check
 	cargo clippy --workspace --all-targets -- -D warnings
+	cargo clippy --workspace --bin dnc -- -D warnings
 	"$$(tools/python.sh tools/lint.txt)" -m ruff check --no-cache
 	"$$(tools/python.sh tools/lint.txt)" -m mypy --cache-dir=/dev/null
 

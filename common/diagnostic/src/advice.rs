@@ -1,19 +1,19 @@
 //! A front end's own advice for a code.
 
-use crate::Diagnostic;
+use crate::{Diagnostic, distinct};
 
-/// Lines of space-separated codes, a tab, and their advice. `{name}` in the advice is replaced by that parameter.
+/// Lines of space-separated codes, a tab, and their advice. `{name}` in the advice is replaced by that parameter. Advice follows
+/// the whole message, so it states its purpose if the message can have several problems or remedies.
 pub struct AdviceTable(pub &'static str);
 
 impl AdviceTable {
-    /// The message, followed by the advice for its code and for the code in its parameter `cause`.
+    /// The message, followed by the advice for each of its [codes](Diagnostic::codes).
     pub fn render(&self, diagnostic: &Diagnostic) -> String {
-        let cause = diagnostic.params.get("cause").map(ToString::to_string);
-        let advice = cause.iter().chain([&diagnostic.code]).filter_map(|code| {
-            let (_, template) = self.rows().find(|(known, _)| known == code)?;
+        let advice = distinct(diagnostic.codes().into_iter().filter_map(|code| {
+            let (_, template) = self.rows().find(|(known, _)| *known == code)?;
             fill(template, diagnostic)
-        });
-        advice.fold(diagnostic.message.clone(), |text, advice| format!("{text} ({advice})"))
+        }));
+        if advice.is_empty() { diagnostic.to_string() } else { format!("{diagnostic} ({})", advice.join("; ")) }
     }
 
     pub(crate) fn rows(&self) -> impl Iterator<Item = (&str, &str)> {
@@ -40,7 +40,8 @@ mod tests {
         let render =
             |reason: crate::Reason| AdviceTable("a b\tload {name}\nc\tretry").render(&reason.message("failed"));
         assert_eq!(render(reason!("b", name = "{name}")), "failed (load {name})");
-        assert_eq!(render(reason!("a", name = 7, cause = "c")), "failed (retry) (load 7)");
+        assert_eq!(render(reason!("a", name = 7, cause = "c")), "failed (retry; load 7)");
+        assert_eq!(render(reason!("c", name = 7, causes = vec!["new", "a", "b"])), "failed (load 7; retry)");
         assert_eq!(render(reason!("a")), "failed");
         assert_eq!(render(reason!("new")), "failed");
     }

@@ -80,6 +80,29 @@ impl Reason {
     }
 }
 
+impl Diagnostic {
+    /// The codes of its underlying problems, followed by its own, each once.
+    pub fn codes(&self) -> Vec<&str> {
+        let causes = ["causes", "cause"].into_iter().flat_map(|name| match self.params.get(name).map(|it| &it.value) {
+            Some(Some(Value::Text(code))) => std::slice::from_ref(code),
+            Some(Some(Value::List(codes))) => &codes.items[..],
+            _ => &[],
+        });
+        distinct(causes.chain([&self.code]).map(String::as_str))
+    }
+}
+
+/// The items in order, without repetitions. For short lists, such as the parameter `causes`.
+pub fn distinct<T: PartialEq>(items: impl IntoIterator<Item = T>) -> Vec<T> {
+    let mut found = Vec::new();
+    for item in items {
+        if !found.contains(&item) {
+            found.push(item);
+        }
+    }
+    found
+}
+
 /// The messages alone, for a text field such as `notes`.
 pub fn messages<'a>(diagnostics: impl IntoIterator<Item = &'a Diagnostic>) -> Vec<String> {
     diagnostics.into_iter().map(|diagnostic| diagnostic.message.clone()).collect()

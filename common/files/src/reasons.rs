@@ -72,7 +72,7 @@ impl Diagnose for ListFileError {
                 "too_many_bad_lines",
                 count,
                 limit = max,
-                cause = first.first().map(|bad| bad.why.reason().code).unwrap_or_default()
+                causes = dnc_diagnostic::distinct(first.iter().map(|bad| bad.why.reason().code))
             ),
             Self::Empty { file } => reason!("file_empty", file),
             Self::CutOff { file } => reason!("file_truncated", file),

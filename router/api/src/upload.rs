@@ -159,9 +159,11 @@ pub fn chunks(
 
 /// The REST response to an upload.
 pub fn response(mut result: v1::UploadResult) -> (StatusCode, Json<v1::UploadResult>) {
-    result.notes = result.diagnostics.iter().map(|note| ADVICE.render(note)).collect();
+    result.notes = crate::rest::notes(&result.diagnostics);
     for line in &mut result.lines {
-        line.error = ADVICE.render(&Reason::new(&line.reason).message(&line.error));
+        if let Some(diagnostic) = &line.diagnostic {
+            line.error = ADVICE.render(diagnostic);
+        }
     }
     (if result.rejected > 0 { StatusCode::MULTI_STATUS } else { StatusCode::OK }, Json(result))
 }

@@ -1,6 +1,6 @@
 // The console's own words for the API's errors and notes, by their codes. It never reads a message, which may be reworded.
 
-import { listed } from './format.js';
+import { date, listed } from './format.js';
 import { listName, sentence } from './words.js';
 
 /** @typedef {Partial<Record<Reason, string | ((params: Record<string, any>) => string)>>} Wordings */
@@ -8,6 +8,7 @@ import { listName, sentence } from './words.js';
 const phoneColumns = 'Use “Phone columns”.';
 const ignoredColumns = 'Use “Columns to ignore” under More options.';
 const chooseMeanings = 'Choose the meaning of each column under “More options”, and select Preview.';
+const askForImport = 'Ask the person who runs dnc to load this file.';
 const forceExemption = 'Ask the person who runs dnc to force this exemption.';
 
 /** Advice that names an optional field of the form. @type {Wordings} */
@@ -42,7 +43,9 @@ const ADVICE = {
   exemption_withdrawn: forceExemption,
   replacement_suspicious: 'Ask the person who runs dnc to force it.',
   withdrawals_not_applied: 'The person who runs dnc can apply them alone.',
-  list_unchanged: 'The person who runs dnc can confirm it.',
+  exemption_expired: 'You can revoke it under Exemptions.',
+  only_deletions: askForImport,
+  unknown_change_list: askForImport,
   area_codes_unconfirmed: 'The person who runs dnc can force it.',
   additions_lost: 'Upload them with “Add to the current list”.',
   subscription_undecided: 'To subscribe it, select Lists.',
@@ -53,6 +56,7 @@ const ADVICE = {
 const MESSAGES = {
   line_types_missing:
     'Every number counts as wireless, because the tenant is not subscribed to a current list of line types. You can add them under DNC lists.',
+  list_unchanged: (it) => `This file is identical to the list dated ${date(it.date)}, so it keeps that date. Download the current list. If it really has not changed, the person who runs dnc can confirm that.`,
   no_final_line_ending: 'A file has no final line ending, so the download may have been cut off.',
   list_may_be_incomplete: ({ areas }) =>
     `The list may be incomplete: it has no number in exchanges 900 to 999 of area code ${listed(areas)}, as if the download was cut off. Missing numbers show as safe to call, so download the file again and compare its size.`,
@@ -85,21 +89,27 @@ function wording(wordings, code, params = {}) {
   return typeof found === 'string' ? found : found(params);
 }
 
-/** Whether a diagnostic or its cause has one of these codes. @param {Partial<Diagnostic>} it @param {Reason[]} codes */
-export const is = (it, ...codes) => codes.some((code) => code === it.code || code === it.params?.cause);
+/** The codes of a diagnostic's causes, and its own. @param {Partial<Diagnostic>} it */
+const codesOf = ({ code, params }) => [params?.causes, params?.cause, code].flat().filter(Boolean).map(String);
+
+/** Whether a diagnostic or a cause has one of these codes. @param {Partial<Diagnostic>} it @param {Reason[]} codes */
+export const is = (it, ...codes) => codes.some((code) => codesOf(it).includes(code));
 
 /** A diagnostic in full sentences, with advice. @param {Diagnostic} it */
-export const explained = ({ code, message, params }) =>
+export const explained = (it) =>
   [
-    wording(MESSAGES, code, params) || sentence(message),
-    wording(ADVICE, params?.cause, params),
-    wording(ADVICE, code, params),
+    wording(MESSAGES, it.code, it.params) || sentence(it.message),
+    ...new Set(codesOf(it).map((code) => wording(ADVICE, code, it.params))),
   ]
     .filter(Boolean)
     .join(' ');
 
-/** The same for a rejected row. @param {{ reason?: string, error: string }} row */
-export const rowProblem = ({ reason, error }) => explained({ code: reason, message: error });
+/** The same for a rejected row. @param {{ diagnostic?: Diagnostic | null, reason?: string, error: string }} row */
+export function rowProblem({ diagnostic, reason, error }) {
+  if (!diagnostic) return explained({ code: reason, message: error });
+  const field = String(diagnostic.params?.field);
+  return explained({ ...diagnostic, message: diagnostic.message.replace(field, FIELDS[field] ?? field) });
+}
 
 /**
  * The notes of a response. During an upgrade, an older router may send only their text.
@@ -116,5 +126,5 @@ export function diagnosticOf({ reason, params, message, detail, errors, status }
 }
 
 /** Whether an error is resolved under More options. @param {Partial<Api.Problem>} problem */
-export const namesOption = ({ reason = '', params }) =>
-  reason in OPTIONS || String(params?.cause) in OPTIONS || String(params?.field) in OPTIONAL_FIELDS;
+export const namesOption = ({ reason, params }) =>
+  codesOf({ code: reason, params }).some((code) => code in OPTIONS) || String(params?.field) in OPTIONAL_FIELDS;

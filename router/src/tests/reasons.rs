@@ -51,8 +51,15 @@ async fn a_rejected_file_has_a_reason_and_typed_parameters_and_names_no_flag() {
             "suppression/upload?reason=a&added_by=a",
             "phone\n2015550100\n201555\n",
             "invalid_opt_out_rows",
-            json!({"count": 1, "cause": "too_few_digits"}),
-            "partial=true",
+            json!({"count": 1, "causes": ["too_few_digits"]}),
+            "to skip the invalid lines: partial=true",
+        ),
+        (
+            "suppression/upload?reason=a&added_by=a",
+            "phone,x,dnc\n2015550144,a,yes\n2015550145,b,maybe\n2015550146,201-555-0147,yes\n",
+            "invalid_opt_out_rows",
+            json!({"count": 2, "causes": ["unclear_flag", "number_in_unread_column"]}),
+            "to select the phone columns: csv_column",
         ),
         ("calls/upload", "to,time\n2015550100,2026-01-05 10:00\n", "time_zone_missing", json!({}), "time_zone="),
     ] {
@@ -61,6 +68,20 @@ async fn a_rejected_file_has_a_reason_and_typed_parameters_and_names_no_flag() {
         let has_advice = |field: &str| problem[field].as_str().unwrap().contains(advice);
         assert!(has_advice("detail") && !has_advice("message") && !problem.to_string().contains("--"), "{problem}");
     }
+}
+
+#[tokio::test]
+async fn a_rejected_row_has_rest_advice_only_in_its_error() {
+    let file = "phone,purchase_date,expires_at\n2012000000,2026-01-01,2026-02-01T00:00:00Z\n";
+    let result = upload(&Fake::upgraded(), "exemptions/upload?source=crm&granted_by=a&dry_run=true", file).await;
+    let has_advice = |field: &str| result["lines"][0][field].to_string().contains("replace=true");
+    assert!(has_advice("error") && !has_advice("diagnostic"), "{result}");
+    assert_eq!(result["lines"][0]["diagnostic"]["code"], "exemption_expired");
+}
+
+#[tokio::test]
+async fn a_missing_parameter_is_named() {
+    assert_eq!(upload(&Fake::upgraded(), "import", "").await["params"], json!({"field": "registry"}));
 }
 
 #[tokio::test]

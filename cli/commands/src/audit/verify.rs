@@ -225,7 +225,8 @@ impl Verify {
             ),
         ];
         let gaps = found.gaps.iter().map(|gap| ("gap", plain(&gap.message)));
-        output::fields(counts.into_iter().chain(gaps).chain(found.faults.iter().map(|fault| ("fault", plain(fault)))))?;
+        let faults = crate::advice::notes(&found.diagnostics, &found.faults);
+        output::fields(counts.into_iter().chain(gaps).chain(faults.iter().map(|fault| ("fault", plain(fault)))))?;
         Ok(code)
     }
 }

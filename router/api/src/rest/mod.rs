@@ -7,7 +7,7 @@ mod write_id;
 
 use axum::extract::Request;
 use axum::response::Response;
-use dnc_diagnostic::AdviceTable;
+use dnc_diagnostic::{AdviceTable, Diagnostic};
 pub use dnc_proto::json::{AreaText, IdText, NameText, PhoneText};
 use utoipa_axum::router::OpenApiRouter;
 
@@ -18,6 +18,11 @@ pub use self::write_id::{IDEMPOTENCY_KEY, WriteId};
 
 /// Names the REST parameter that resolves an error.
 pub(crate) const ADVICE: AdviceTable = AdviceTable(include_str!("advice.tsv"));
+
+/// The text of a response's `notes`, with advice for a REST client.
+pub fn notes(diagnostics: &[Diagnostic]) -> Vec<String> {
+    diagnostics.iter().map(|note| ADVICE.render(note)).collect()
+}
 
 /// The path of the WebSocket. The server needs it, because browsers do not apply the same-origin policy there.
 pub const SOCKET_PATH: &str = "/ws/dnc";

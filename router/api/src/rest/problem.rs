@@ -165,6 +165,11 @@ impl Problem {
         Self::new(Code::MalformedRequest, reason!("malformed_request"), detail)
     }
 
+    /// The request lacks a parameter or a field of its body.
+    pub(super) fn missing(field: &str, detail: String) -> Self {
+        Self::new(Code::MalformedRequest, reason!("malformed_request", field), detail)
+    }
+
     /// The body is not of the media type that is wanted.
     pub fn wrong_media_type(wanted: &str) -> Self {
         Self::new(Code::WrongMediaType, reason!("unsupported_media_type"), format!("the body must be {wanted}"))

@@ -76,16 +76,17 @@ impl<T: DeserializeOwned> Params<T> {
     #[expect(clippy::result_large_err, reason = "a Problem is returned once per request")]
     pub fn parse(uri: &Uri) -> Result<Self, Problem> {
         let read = Query::try_from_uri(uri).map(|Query(params)| Self(params));
-        read.map_err(|why| Problem::malformed(query_error(&why.body_text())))
+        read.map_err(|why| query_error(&why.body_text()))
     }
 }
 
 /// Explains serde's error without the request's own text, which could be a phone number.
-fn query_error(error: &str) -> String {
+fn query_error(error: &str) -> Problem {
     let is_names = |text: &&str| !text.bytes().any(|byte| byte.is_ascii_digit());
     // serde takes this name from the type, not from the request.
     if let Some((_, name)) = error.rsplit_once("missing field `").filter(|(_, name)| is_names(name)) {
-        return format!("{}: is required", name.trim_end_matches('`'));
+        let name = name.trim_end_matches('`');
+        return Problem::missing(name, format!("{name}: is required"));
     }
     match error
         .rsplit_once("`, expected ")
@@ -93,8 +94,8 @@ fn query_error(error: &str) -> String {
         .map(|(_, names)| names)
         .filter(is_names)
     {
-        Some(names) => format!("unknown query parameter; expected {names}"),
-        None => "a query parameter is missing, unknown, repeated or of the wrong type".into(),
+        Some(names) => Problem::malformed(format!("unknown query parameter; expected {names}")),
+        None => Problem::malformed("a query parameter is missing, unknown, repeated or of the wrong type"),
     }
 }
 
@@ -172,8 +173,10 @@ fn explain(why: &serde_json::Error) -> Problem {
         }
         Category::Data => {
             let text = why.to_string();
-            let names_a_field =
-                ["unknown field", "missing field", "duplicate field"].iter().any(|start| text.starts_with(start));
+            if let Some((name, _)) = text.strip_prefix("missing field `").and_then(|rest| rest.split_once('`')) {
+                return Problem::missing(name, text.clone());
+            }
+            let names_a_field = ["unknown field", "duplicate field"].iter().any(|start| text.starts_with(start));
             Problem::malformed(if names_a_field {
                 // A field's name is the caller's text too.
                 shortened(masked(&text, None).into_owned())

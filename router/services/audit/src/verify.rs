@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::path::Path;
 
+use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_keyring::Keyring;
 use dnc_proof::checkpoint::Checkpoint;
 use dnc_proof::entry::{BlockEntry, CLUSTER, Cause, Entry, Gap, Shelf, Statement};
@@ -123,7 +124,8 @@ impl Audit {
             match read {
                 // Only the cluster knows that an archive is an older copy.
                 Err(why @ Error::Damaged { .. }) if found.intact => {
-                    (found.intact, found.faults) = (false, vec![why.to_string()])
+                    (found.intact, found.faults, found.diagnostics) =
+                        (false, vec![why.to_string()], vec![why.diagnostic()])
                 }
                 Err(why) if found.intact => return Err(why),
                 _ => {}
@@ -145,7 +147,10 @@ impl Verifying<'_> {
         let tree = checkpoint.tree();
         (self.found.entries, self.found.checkpoint) = (tree.size, checkpoint.to_string());
         for witness in witnesses.iter().filter(|one| witnessed.as_ref().and_then(|by| by.witnessed_by(one)).is_none()) {
-            self.fault(format!("{WITNESSED} is not signed by the witness {}", witness.name()));
+            self.fault(
+                reason!("audit_witness_signature_missing", witness = witness.name()),
+                format!("{WITNESSED} is not signed by the witness {}", witness.name()),
+            );
         }
         let mut earlier: Vec<Tree> = since.iter().chain(&witnessed).map(Checkpoint::tree).collect();
         earlier.sort_unstable_by_key(|tree| std::cmp::Reverse(tree.size));
@@ -154,13 +159,19 @@ impl Verifying<'_> {
             self.bundle(Tile::holding(0, first, tree.size), &mut edge, &mut earlier).await?;
         }
         if edge.tree() != tree {
-            self.fault("the log's entries do not match its signed checkpoint".into());
+            self.fault(
+                reason!("audit_checkpoint_mismatch"),
+                "the log's entries do not match its signed checkpoint".into(),
+            );
         }
         if let Some(longer) = earlier.first().filter(|longer| longer.size > tree.size) {
-            self.fault(format!(
-                "this is an older copy of the log: it has {} entries, but {} were signed",
-                tree.size, longer.size
-            ));
+            self.fault(
+                reason!("audit_log_older_copy", entries = tree.size, signed = longer.size),
+                format!(
+                    "this is an older copy of the log: it has {} entries, but {} were signed",
+                    tree.size, longer.size
+                ),
+            );
         }
         for (path, bytes) in edge.files() {
             self.partial(&path, &bytes).await?;
@@ -176,10 +187,10 @@ impl Verifying<'_> {
         for tenant in place.list(INDEX).await? {
             for segment in self.archive.segment_files(&tenant).await? {
                 if self.archive.is_segment_damaged(&tenant, &segment).await? {
-                    self.fault(format!(
-                        "{} or its key is corrupt; `dnc audit index` rebuilds it",
-                        segment.path(&tenant)
-                    ));
+                    self.fault(
+                        reason!("audit_index_corrupt", file = segment.path(&tenant)),
+                        format!("{} or its key is corrupt; rebuild the index", segment.path(&tenant)),
+                    );
                 }
             }
         }
@@ -197,10 +208,10 @@ impl Verifying<'_> {
             }
             while let Some(signed) = earlier.pop_if(|signed| signed.size <= index + 1) {
                 if signed.size > 0 && signed != edge.tree() {
-                    self.fault(format!(
-                        "the log does not start with the {} entries that were signed earlier",
-                        signed.size
-                    ));
+                    self.fault(
+                        reason!("audit_log_rewritten", signed = signed.size),
+                        format!("the log does not start with the {} entries that were signed earlier", signed.size),
+                    );
                 }
             }
             match Entry::decode(entry).map(|entry| entry.says) {
@@ -211,7 +222,10 @@ impl Verifying<'_> {
                     said.push((index, Statement::Block(block)));
                 }
                 Some(other) => said.push((index, other)),
-                None => self.fault(format!("entry {index} of the log cannot be read")),
+                None => self.fault(
+                    reason!("audit_entry_unreadable", index),
+                    format!("entry {index} of the log cannot be read"),
+                ),
             }
         }
         let mut looks = stream::iter(looks).buffered(AT_ONCE);
@@ -260,18 +274,24 @@ impl Verifying<'_> {
         for (blocks, first) in std::mem::take(&mut self.absent).into_values() {
             let more =
                 if blocks > 1 { format!(", as are {} more from the same day", blocks - 1) } else { String::new() };
-            self.fault(format!("{first} is missing{more}"));
+            self.fault(reason!("audit_blocks_missing", count = blocks), format!("{first} is missing{more}"));
         }
         let log = Log::at(place, checkpoint).await?;
         for (index, (erased, said)) in std::mem::take(&mut self.erased) {
             let erased = erased.or(self.found.opened.then_some(0));
             self.found.erased_records += erased.unwrap_or(said);
             if let Some(erased) = erased.filter(|erased| *erased > said) {
-                self.fault(format!("block {index} has {erased} erased records, but the log accounts for only {said}"));
+                self.fault(
+                    reason!("audit_erasure_not_logged", block = index, erased, logged = said),
+                    format!("block {index} has {erased} erased records, but the log accounts for only {said}"),
+                );
             } else if self.has_keys
                 && self.is_still_readable(&log, index, erased.is_some_and(|erased| erased < said)).await?
             {
-                self.fault(format!("erased records in block {index} are still readable; erase the phone number again"));
+                self.fault(
+                    reason!("audit_erasure_incomplete", block = index),
+                    format!("erased records in block {index} are still readable; erase the phone number again"),
+                );
             }
         }
         if self.found.faults.len() == before {
@@ -322,7 +342,7 @@ impl Verifying<'_> {
     async fn file(&mut self, (path, bytes): File) -> Result<(), Error> {
         let stored = self.archive.place.require(&path).await;
         if self.tolerate(stored)?.is_some_and(|stored| stored != bytes) {
-            self.fault(format!("{path} does not match the log's entries"));
+            self.fault(reason!("audit_file_mismatch", file = path), format!("{path} does not match the log's entries"));
         }
         Ok(())
     }
@@ -332,14 +352,17 @@ impl Verifying<'_> {
         let (place, (folder, width)) = (&self.archive.place, path.rsplit_once('/').expect("it ends with its width"));
         let widths = place.list(folder).await?;
         if !widths.iter().any(|other| other == width) && place.read(folder.trim_end_matches(".p")).await?.is_none() {
-            self.fault(format!("{path} is missing"));
+            self.fault(reason!("audit_file_missing", file = path), format!("{path} is missing"));
         }
         for other in widths {
             let Some(stored) = place.read(&format!("{folder}/{other}")).await? else { continue };
             let is_later = other.parse::<u8>().ok() > width.parse().ok();
             let fits = if other == width { stored == bytes } else { is_later || bytes.starts_with(&stored) };
             if !fits {
-                self.fault(format!("{folder}/{other} does not match the log's entries"));
+                self.fault(
+                    reason!("audit_file_mismatch", file = format!("{folder}/{other}")),
+                    format!("{folder}/{other} does not match the log's entries"),
+                );
             }
         }
         Ok(())
@@ -349,16 +372,17 @@ impl Verifying<'_> {
     fn tolerate<T>(&mut self, done: Result<T, Error>) -> Result<Option<T>, Error> {
         match done {
             Err(why @ Error::Damaged { .. }) => {
-                self.fault(why.to_string());
+                self.fault(why.reason(), why.to_string());
                 Ok(None)
             }
             done => done.map(Some),
         }
     }
 
-    fn fault(&mut self, fault: String) {
+    fn fault(&mut self, reason: Reason, message: String) {
         if self.found.faults.len() < MAX_FAULTS {
-            self.found.faults.push(fault);
+            self.found.diagnostics.push(reason.message(&message));
+            self.found.faults.push(message);
         }
     }
 }

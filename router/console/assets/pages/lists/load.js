@@ -79,6 +79,13 @@ function implausibility({ areas }, type) {
     : '';
 }
 
+/** @param {Api.Import['objections'][number]} objection @param {string} type */
+function remedy(objection, type) {
+  if (objection.kind !== 'drops') return sentence(objection.remedy);
+  const add = TAKES_ADDITIONS.includes(type) ? ' To keep the current numbers, select “Add to the current list”.' : '';
+  return `Confirm that the file is complete and is for this list.${add}`;
+}
+
 /** @param {Api.Import} found @param {string} type */
 function findings(found, type) {
   const { rejects, rejects_left_out: leftOut, failed } = found;
@@ -107,7 +114,7 @@ function findings(found, type) {
     notesOf(found)
       .filter(isWarning)
       .map((it) => note('warn', explained(it))),
-    found.objections.map((it) => note('warn', `${sentence(it.message)} ${sentence(it.remedy)}`)),
+    found.objections.map((it) => note('warn', `${sentence(it.message)} ${remedy(it, type)}`)),
     found.areas.length > 5 ? folded(`Changes in ${found.areas.length} area codes`, areas) : areas,
     table('Invalid rows', found.bad_lines, {
       File: (it) => it.file,

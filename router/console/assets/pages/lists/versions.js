@@ -30,6 +30,9 @@ function hasNewerHeld({ versions }) {
   return versions.some((it) => it.state === 'held' && it.version > active);
 }
 
+/** Releases before 0.4 stored clauses with command-line advice. @param {string} message */
+const withoutFlags = (message) => message.replace(/; [^;]* --[a-z][^;]*/g, '');
+
 /** @param {Api.Syncs} syncs */
 const history = ({ syncs, running, next_sync: next }) => [
   running ? note('info', 'A load has been running since ', time(running.started_at), '.') : '',
@@ -43,7 +46,7 @@ const history = ({ syncs, running, next_sync: next }) => [
           Details: (it) =>
             it.version
               ? `${count(it.records_added)} added, ${count(it.records_removed)} removed`
-              : sentence(it.message ?? ''),
+              : sentence(withoutFlags(it.message ?? '')),
         }),
       )
     : '',

@@ -50,7 +50,7 @@ async fn an_erased_person_is_in_no_copy_of_the_blocks_and_all_other_proofs_hold(
     assert_eq!((found.faults, found.erased_records), (vec![], 2));
 
     std::fs::write(first_key.1, first_key.0).expect("a copy of the keys comes back");
-    assert!(desk.verify(&[]).await.faults[0].contains("erase the phone number again"));
+    assert_eq!(desk.verify(&[]).await.diagnostics[0].code, "audit_erasure_incomplete");
     desk.audit.erase(DEFAULT_TENANT_ID, erasure(ANN, false)).await.expect("done");
     assert!(desk.verify(&[]).await.intact);
 }

@@ -52,7 +52,7 @@ async fn an_older_copy_and_a_rewritten_log_are_refused_with_a_checkpoint_of_befo
     assert!(desk.verify(&[&seen]).await.intact);
     copy(&desk.path("old"), &desk.path("archive"));
     assert!(desk.verify(&[]).await.intact, "by itself it is a log like any other");
-    assert!(desk.verify(&[&seen]).await.faults[0].contains("an older copy"));
+    assert_eq!(desk.verify(&[&seen]).await.diagnostics[0].code, "audit_log_older_copy");
     // Anyone with the keys can continue from there.
     let cluster = std::fs::read_to_string(desk.path("archive/cluster")).expect("read");
     let other = router(&other_cluster(), desk.folder.path(), cluster.trim());
@@ -60,7 +60,7 @@ async fn an_older_copy_and_a_rewritten_log_are_refused_with_a_checkpoint_of_befo
         other.archiver().expect("an archiver").catch_up(soon()).await.expect("archived");
         check_at(&other, DEFAULT_TENANT_ID, now_ms(), &[BOB], clear("federal")).await;
     }
-    assert!(desk.verify(&[&seen]).await.faults[0].contains("does not start with"));
+    assert_eq!(desk.verify(&[&seen]).await.diagnostics[0].code, "audit_log_rewritten");
 }
 
 #[tokio::test]

@@ -118,8 +118,8 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
                     rejects.add(cells, &format!("line {line}: {error}"));
                     result.lines.extend((result.lines.len() < NAMED).then_some(UploadLine {
                         line,
-                        error: error.message,
-                        reason: error.code,
+                        error: error.to_string(),
+                        diagnostic: Some(error),
                     }));
                 }
             }

@@ -20,6 +20,7 @@ use dnc_audit::{Error, LONG, filter, words};
 use dnc_cluster::shares::Account;
 use dnc_core::failure::Invalid;
 use dnc_core::ids::TenantId;
+use dnc_diagnostic::{Diagnose, reason};
 use dnc_proof::entry::{CLUSTER, Kind};
 use dnc_proto::v1;
 use tokio::time::Instant;
@@ -54,8 +55,11 @@ impl Compliance {
         let made = async { self.audit.bounded(self.audit.slot(Account::Tenant(tenant))?, limit, work).await }.await;
         Some(made.unwrap_or_else(|why| {
             let more = if matches!(why, Error::TooSlow(_)) { "; allow more time with `audit_time_s`" } else { "" };
+            let diagnostic = reason!("audit_records_unreadable", cause = why.reason().code)
+                .message(format!("the audit records could not be read: {why}"));
             v1::AuditReport {
-                note: format!("the audit records could not be read: {why}{more}"),
+                note: format!("{diagnostic}{more}"),
+                diagnostic: Some(diagnostic),
                 ..v1::AuditReport::default()
             }
         }))

@@ -40,6 +40,19 @@ pub fn all(facts: &Facts<'_>, tenant: Option<TenantId>) -> Vec<Finding> {
         ];
         found.extend(own.into_iter().flatten().map(|finding| finding.about(registry.owner, &registry.name)));
     }
+    let needs_federal = match tenant {
+        Some(tenant) => tenant.terms.requires.federal,
+        None => facts.catalog.tenants.values().any(|tenant| tenant.terms.requires.federal),
+    };
+    let is_federal = |registry: &Registry| registry.kind == RegistryKind::Federal && !registry.retired;
+    if needs_federal && !facts.catalog.registries.values().any(is_federal) {
+        found.push(Finding::new(
+            Critical,
+            reason!("registry_missing"),
+            "there is no federal registry: numbers are UNKNOWN for every tenant that requires one",
+            "create one and load its list: dnc registry create NAME --type federal --jurisdiction US",
+        ));
+    }
     found.extend(missing_states(&registries));
     found
 }

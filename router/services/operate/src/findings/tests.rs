@@ -49,6 +49,15 @@ fn a_list_is_a_warning_in_its_last_week_and_critical_once_it_has_expired() {
 }
 
 #[test]
+fn retiring_the_last_federal_registry_is_critical() {
+    let (mut catalog, backup) = (loaded(), backed_up(5_000));
+    catalog.registries.get_mut(&RegistryId(1)).expect("federal").retired = true;
+    for tenant in [None, Some(DEFAULT_TENANT_ID.0)] {
+        assert_eq!(codes(&facts(&catalog, &backup), tenant, Role::Admin)[0], "critical registry_missing");
+    }
+}
+
+#[test]
 fn an_expired_area_code_does_not_hide_the_next_one_to_expire() {
     let (mut catalog, backup) = (loaded(), backed_up(5_000));
     let dated = |area: &str, age: i64| {

@@ -123,17 +123,19 @@ impl Assessment {
 fn refused(shard: ShardId, undecided: Option<NodeId>) -> v1::UnrecoverableShard {
     let (why, advice) = match undecided {
         Some(node) => (
-            format!("node {node} is reachable but is not running its replica, so the replica may still exist"),
+            reason!("replica_not_running", node).message(format!(
+                "node {node} is reachable but is not running its replica, so the replica may still exist"
+            )),
             "wait if the node has just started or the shard is being recovered; otherwise check its log, and if \
              its data is gone, stop it so that it counts as lost",
         ),
         None => (
-            "no replica survives".to_owned(),
+            reason!("no_surviving_replica").message("no replica survives"),
             "this cluster cannot recover the shard: restore the last backup into a new cluster (dnc backup \
              restore), and re-import the opt-outs received since then",
         ),
     };
-    v1::UnrecoverableShard { shard: shard.0, why, advice: advice.to_owned() }
+    v1::UnrecoverableShard { shard: shard.0, why: why.to_string(), advice: advice.to_owned(), diagnostic: Some(why) }
 }
 
 /// What is known of the replicas of a shard, and of one that is on its way.

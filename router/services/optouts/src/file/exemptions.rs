@@ -167,8 +167,8 @@ pub fn read(
     let (over, rows): (Vec<Row>, Vec<Row>) = all.into_iter().partition(|row| row.has_ended);
     let fault = (bad > 0)
         .then(|| {
-            reason!("invalid_exemption_rows", count = bad, cause = first_invalid[0].1.code)
-                .message(format!("{}{more}", named.join("; ")))
+            let causes = dnc_diagnostic::distinct(first_invalid.iter().map(|(_, why)| &why.code));
+            reason!("invalid_exemption_rows", count = bad, causes).message(format!("{}{more}", named.join("; ")))
         })
         .or(conflict);
     // A header without rows is a quiet day, unless it would withdraw everything.

@@ -126,9 +126,11 @@ impl Survey {
         let more = self.invalid - named.len() as u64;
         named.extend((more > 0).then(|| format!("and {more} more")));
         (self.invalid > 0).then(|| {
-            reason!("invalid_opt_out_rows", count = self.invalid, cause = self.first_invalid[0].1.code).message(
-                format!("nothing was sent; fix the invalid lines, or choose to skip them: {}", named.join("; ")),
-            )
+            let causes = dnc_diagnostic::distinct(self.first_invalid.iter().map(|(_, why)| &why.code));
+            reason!("invalid_opt_out_rows", count = self.invalid, causes).message(format!(
+                "nothing was sent; fix the invalid lines, or choose to skip them: {}",
+                named.join("; ")
+            ))
         })
     }
 }

@@ -135,7 +135,7 @@ impl LeftOut {
     pub fn rejection(&self, fault: &Diagnostic) -> Diagnostic {
         match self.count() {
             0 => fault.reason().message(format!("nothing was sent: {fault}")),
-            count => reason!("withdrawals_not_applied", count, cause = fault.code).message(format!(
+            count => reason!("withdrawals_not_applied", count, causes = fault.codes()).message(format!(
                 "nothing was sent: {fault}\nWARNING: {} exemptions that this file withdraws are STILL IN FORCE, so those \
                  numbers can still be CLEAR. If the file is complete, apply only the withdrawals",
                 thousands(count)

@@ -186,7 +186,8 @@ pub async fn import(
         () = &mut sending => running.await,
     };
     let outcome = outcome.map_err(|_| Problem::of(&crate::import::Error::Unexpected))?;
-    outcome.map(Json).map_err(crate::api::import_error).map_err(dnc_api::rest::parameter_problem)
+    let result = outcome.map_err(crate::api::import_error).map_err(dnc_api::rest::parameter_problem)?;
+    Ok(Json(v1::ImportResult { notes: dnc_api::rest::notes(&result.diagnostics), ..result }))
 }
 
 /// The body is the file.

@@ -103,7 +103,7 @@ impl Report {
 
     fn name(&mut self, line: u64, why: &Diagnostic) {
         if self.result.lines.len() < NAMED {
-            self.result.lines.push(UploadLine { line, error: why.to_string(), reason: why.code.clone() });
+            self.result.lines.push(UploadLine { line, error: why.to_string(), diagnostic: Some(why.clone()) });
         }
     }
 
