@@ -20,7 +20,7 @@ pub fn methods(operations: &[Operation]) -> Result<String> {
 
 fn method(code: &mut String, operation: &Operation) -> Result<()> {
     let (client, rpc, request) = (operation.options.message("client"), operation.name(), operation.request());
-    let (mut arguments, mut body) = (String::new(), String::new());
+    let (mut arguments, mut message, mut body) = (String::new(), "request".to_owned(), String::new());
     if client.has("arguments") || operation.method.input().fields().len() == 0 {
         let mut fields = String::new();
         for name in client.texts("arguments") {
@@ -28,7 +28,7 @@ fn method(code: &mut String, operation: &Operation) -> Result<()> {
             write!(arguments, ", r#{name}: {kind}")?;
             write!(fields, "r#{name}: r#{name}.into(), ")?;
         }
-        writeln!(body, "let request = {request} {{ {fields}}};")?;
+        message = format!("{request} {{ {fields}}}");
     } else {
         write!(arguments, ", request: {request}")?;
     }
@@ -49,9 +49,11 @@ fn method(code: &mut String, operation: &Operation) -> Result<()> {
         writeln!(body, "Ok(self.call(retry::{retry}, request, send).await?)")?;
     }
     let (name, response) = (client.text("name").unwrap_or(rpc), operation.response());
-    writeln!(
-        code,
-        "#[doc = {doc:?}]\npub async fn {name}(&self{arguments}) -> Result<{response}, Error> {{\n{body}}}"
-    )?;
+    let result = format!("Result<{response}, Error>");
+    writeln!(code, "#[doc = {doc:?}]\npub async fn {name}(&self{arguments}) -> {result} {{")?;
+    writeln!(code, "self.{name}_boxed({message}).await }}")?;
+    // Boxed, so that the call is compiled once instead of in every crate that awaits it.
+    writeln!(code, "fn {name}_boxed(&self, request: {request}) -> futures::future::BoxFuture<'_, {result}> {{")?;
+    writeln!(code, "Box::pin(async move {{\n{body}}}) }}")?;
     Ok(())
 }

@@ -22,7 +22,7 @@ use self::declaration::Operation;
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 
 /// Messages that were released with `Eq` and `Hash`. prost derives neither for a message with a map or a list of messages.
-const HASHABLE: [&str; 14] = [
+const HASHABLE: [&str; 16] = [
     "ActivateVersionResponse",
     "AddSuppressionResponse",
     "BackupStatus",
@@ -35,6 +35,8 @@ const HASHABLE: [&str; 14] = [
     "RevokeExemptionResponse",
     "StartedSync",
     "SuppressionResult",
+    "UnrecoverableShard",
+    "UploadLine",
     "VoterAdded",
     "VoterRemoved",
 ];

@@ -143,7 +143,8 @@ impl Client {
 
     /// Writes until it is acknowledged: what may have been done is repeated with the same id.
     async fn write(&self, number: PhoneNumber, command: &ShardCommand) -> ShardReply {
-        let body = codec::encode(&(number, command));
+        // Encoded separately, to reuse the codec that other crates have compiled for a command.
+        let body = codec::encode(&(number, codec::encode(command)));
         loop {
             let answer = self.caller.ask(WRITES, body.clone(), WRITE + MARGIN).await;
             match answer.map(|answer| codec::decode::<ShardReply>(&answer)) {

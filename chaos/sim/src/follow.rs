@@ -44,7 +44,8 @@ pub async fn follow(port: &Port, dice: &Dice, cache: &CatalogCache, each: impl F
         let id = dice.draw(|rng| rand::Rng::random_range(rng, 1..=u64::from(VOTERS)));
         let known = cache.get().catalog.revision;
         let asked = port.call(&voter(id), CATALOG, codec::encode(&known), ATTEMPT).await;
-        if let Ok(Ok(Some(newer))) = asked.map(|answer| codec::decode::<Option<Catalog>>(&answer))
+        // The response is empty if the voter has no newer catalog.
+        if let Ok(Ok(newer)) = asked.map(|answer| codec::decode::<Catalog>(&answer))
             && matches!(cache.offer(newer), Ok(true))
         {
             each(&cache.get().catalog);

@@ -125,7 +125,7 @@ fn handler(host: Host, group: Group, published: Arc<PublishedCatalog>) -> Handle
                 follow::CATALOG => {
                     let newer_than: u64 = codec::decode(&body).map_err(|error| error.to_string())?;
                     let catalog = published.catalog();
-                    Ok(codec::encode(&Some(catalog.as_ref()).filter(|catalog| catalog.revision > newer_than)))
+                    Ok(if catalog.revision > newer_than { codec::encode(catalog.as_ref()) } else { Vec::new() })
                 }
                 path => host.answer(path, body).await,
             }

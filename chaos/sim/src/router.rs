@@ -110,7 +110,8 @@ fn handler(reach: Reach) -> Handler {
                     Ok(codec::encode(&seen))
                 }
                 WRITES => {
-                    let (number, command): (PhoneNumber, ShardCommand) = codec::decode(&body).map_err(malformed)?;
+                    let (number, command): (PhoneNumber, Vec<u8>) = codec::decode(&body).map_err(malformed)?;
+                    let command: ShardCommand = codec::decode(&command).map_err(malformed)?;
                     let shards = reach.known().catalog.shard_map.shards();
                     if shards == 0 {
                         return Err("the shards are not placed yet".to_owned());
