@@ -125,7 +125,7 @@ test(
   'a file that the router rejects as truncated is named, with what to do',
   '#/lists',
   async (tab) => {
-    const json = { detail: 'part-2.txt: the file is truncated; download it again' };
+    const json = { reason: 'file_truncated', message: 'part-2.txt: any wording' };
     await tab.route('**/dnc/import?*', (route) => route.fulfill({ status: 400, json }));
     await drop(tab, 'part-2.txt', '312,55');
     await sees(tab.getByRole('alert'), 'The download is incomplete. Download the file again.');
@@ -140,25 +140,25 @@ test(
   '#/rules',
   async (tab, cluster) => {
     await openList(tab, cluster, 'short');
-    const notes = [
-      'WARNING: area code 201 ends early, so the file may be incomplete',
-      'WARNING: it is odd',
-      'a remark',
+    const diagnostics = [
+      { code: 'list_may_be_incomplete', message: 'any wording', params: { areas: ['201'] } },
+      { code: 'of_a_later_release', message: 'WARNING: it is odd' },
+      { code: 'file_layout', message: 'a remark' },
     ];
     // The preview is the router's own, with these notes.
     const parameters = `registry=short&file_name=a.txt&list_date=${day()}&covers=201&dry_run=true`;
     const file = '2015550110\n2015550111\n2015550113\n';
-    const json = { ...(await cluster.api('POST', `/dnc/import?${parameters}`, file)), notes };
+    const json = { ...(await cluster.api('POST', `/dnc/import?${parameters}`, file)), diagnostics };
     await tab.route(/dry_run/, (route) => route.fulfill({ json }));
     await fill(tab, { 'List date': day(), 'Area codes covered': '201' });
     await drop(tab, 'a.txt', file);
-    await sees(tab.locator('.note.warn'), /^Area code 201 ends early/);
-    await sees(tab.locator('.note.warn'), 'It is odd.');
+    await sees(tab.locator('.note.warn'), /^The list may be incomplete.*area code 201/);
+    await sees(tab.locator('.note.warn'), /^It is odd/);
     assert.equal(await tab.getByText('A remark.').isVisible(), false);
 
     await press(tab, 'Load this list');
     await answer(tab, 'Load anyway');
-    await sees(tab.getByRole('dialog'), 'Area code 201 ends early');
+    await sees(tab.getByRole('dialog'), 'The list may be incomplete');
     assert.equal(await cluster.verdict('2015550113'), 'CLEAR');
     await tab.getByLabel('This is the complete list').check();
     await answer(tab, 'Load anyway');

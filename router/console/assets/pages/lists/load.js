@@ -56,8 +56,22 @@ const isRejectedAsTruncated = (error) => is({ code: error?.problem.reason }, 'fi
 /** A note without a code is from an older router, and could be that warning. @param {Diagnostic} it */
 const mayBeIncomplete = (it) => is(it, 'list_may_be_incomplete', 'unspecified');
 
-/** @param {Diagnostic} it */
-const isWarning = (it) => mayBeIncomplete(it) || is(it, 'no_final_line_ending', 'list_unchanged', 'additions_not_kept');
+/** Notes that are routine, or that the page shows in another way. @type {Reason[]} */
+const REMARKS = [
+  'file_layout',
+  'covers_everything',
+  'older_date_used',
+  'deletions_skipped',
+  'numbers_unlisted',
+  'numbers_outside_jurisdiction',
+  'federal_coverage_gap',
+  'coverage_gap',
+  'list_expired',
+  'last_line_truncated',
+];
+
+/** A code that this console does not know is a warning. @param {Diagnostic} it */
+const isWarning = (it) => !is(it, ...REMARKS);
 
 /** @param {Load} load @param {Query} more @param {RequestOptions} options */
 function send({ files, query }, more, options = {}) {
