@@ -8,6 +8,7 @@ from typing import Any
 
 import schemathesis
 from hypothesis import strategies as st
+from schemathesis.core.failures import AcceptedNegativeData
 
 # The shortest limit that counts bytes of UTF-8, where the document can only count characters.
 BYTES = 128
@@ -138,7 +139,7 @@ REJECTIONS: dict[str, tuple[str, ...] | None] = {
     "invalid_header": ("headers",),
     "conflicting_fields": ("until", "policy_warnings"),
     "missing_alternative": ("event_ids", "name"),
-    "date_in_future": ("since",),
+    "date_in_future": ("since", "calls"),
     "empty_patch": ("policies",),
     "event_not_found": ("event_ids",),
     "invalid_name": ("name",),
@@ -167,6 +168,9 @@ def filter_failure(ctx, failure, case, response):
     """No server listens at the lookup URLs of this test, so a 503 is the right response to a lookup."""
     if response.status_code in (400, 422) and response.content.startswith(b"{"):
         return not is_correct_rejection(response.status_code, response.json())
+    if case.body == [] and isinstance(failure, AcceptedNegativeData):
+        # Every release reads [] as {}, which is how PHP encodes an empty map.
+        return False
     return not (response.status_code == 503 and case.operation.path.endswith("/lookup"))
 
 

@@ -75,7 +75,7 @@ impl Call {
         let at_ms =
             words::millis(at.map_err(|_| bad("must be a time with a UTC offset, such as 2026-12-21T14:30:00-05:00"))?);
         if at_ms > now_ms + AHEAD_MS {
-            return Err(bad("must not be in the future"));
+            return Err(bad("must not be in the future").with_code("date_in_future"));
         }
         if at_ms + MAX_AGE_MS < now_ms {
             return Err(bad("must not be more than 400 days ago"));
@@ -133,8 +133,12 @@ impl Compliance {
         if !(1..=MAX_CALLS).contains(&asked.calls.len()) {
             return Err(Invalid::new("calls", format!("must have 1 to {MAX_CALLS} items")).into());
         }
-        let parse =
-            |(at, call)| Call::parse(call, by.at_ms).map_err(|why| Invalid::new("calls", format!("call {at}: {why}")));
+        let parse = |(at, call)| {
+            Call::parse(call, by.at_ms).map_err(|mut why| {
+                (why.field, why.detail) = ("calls", format!("call {at}: {why}"));
+                why
+            })
+        };
         let calls: Vec<Call> = asked.calls.into_iter().enumerate().map(parse).collect::<Result<_, _>>()?;
         if self.cluster.known().catalog.audit.log.is_none() {
             return Err(Error::Closed);

@@ -260,4 +260,5 @@ async fn a_report_counts_records_and_names_the_calls_without_a_fitting_check() {
     };
     let refused = desk.compliance().report_calls(DEFAULT_TENANT_ID, early, LONG).await.expect_err("refused");
     assert_eq!(refused.to_string(), "calls: call 1: called_at: must not be in the future");
+    assert_eq!(dnc_diagnostic::Diagnose::reason(&refused).code, "date_in_future");
 }
