@@ -66,6 +66,13 @@ impl Header {
         let repeats = self.numbers.len() > 1 && by_content.iter().any(|&at| contents[at].is_constant());
         self.is_clear &= !repeats && (by_content.is_empty() || !options.purpose.is_removal());
         if let Some(selected) = selected {
+            if options.purpose == Purpose::OptOutRemoval {
+                let is_ignored = |at: &usize| {
+                    !selected.contains(at) && matches!(named[*at], Role::Flag { .. } | Role::Warning | Role::Status)
+                };
+                let ignored: Vec<usize> = (0..named.len()).filter(is_ignored).collect();
+                self.note("WARNING: every row is removed, whatever its value in", &ignored);
+            }
             self.numbers = selected;
         }
         self.area_codes = self.numbers.iter().filter_map(|&at| Some((at, self.area_code_of(at, &areas)?))).collect();

@@ -5,10 +5,9 @@ import { listName, sentence } from './words.js';
 
 /** @typedef {Partial<Record<Reason, string | ((params: Record<string, any>) => string)>>} Wordings */
 
-const phoneColumns = 'Use “Phone columns”.';
+const phoneColumns = 'Use “Phone columns”. Every row is then read, whatever a flag or status column says.';
 const ignoredColumns = 'Use “Columns to ignore” under More options.';
 const chooseMeanings = 'Choose the meaning of each column under “More options”, and select Preview.';
-const askForImport = 'Ask the person who runs dnc to load this file.';
 const forceExemption = 'Ask the person who runs dnc to force this exemption.';
 
 /** Advice that names an optional field of the form. @type {Wordings} */
@@ -31,6 +30,7 @@ const OPTIONS = {
   several_brand_columns: ignoredColumns,
   unknown_columns: chooseMeanings,
   unknown_columns_without_brand: `${chooseMeanings} If a column names the seller, choose “Brand” for it.`,
+  basis_missing: 'Choose the basis in “Dates in the file are”.',
   date_column_missing: 'Choose the basis in “Dates in the file are”.',
   basis_without_date_column: 'Set “Dates in the file are” to “As the columns say”, and delete any basis column.',
 };
@@ -44,8 +44,7 @@ const ADVICE = {
   replacement_suspicious: 'Ask the person who runs dnc to force it.',
   withdrawals_not_applied: 'The person who runs dnc can apply them alone.',
   exemption_expired: 'You can revoke it under Exemptions.',
-  only_deletions: askForImport,
-  unknown_change_list: askForImport,
+  only_deletions: 'Ask the person who runs dnc to load this file.',
   area_codes_unconfirmed: 'The person who runs dnc can force it.',
   additions_lost: 'Upload them with “Add to the current list”.',
   subscription_undecided: 'To subscribe it, select Lists.',

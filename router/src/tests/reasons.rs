@@ -61,6 +61,13 @@ async fn a_rejected_file_has_a_reason_and_typed_parameters_and_names_no_flag() {
             json!({"count": 2, "causes": ["unclear_flag", "number_in_unread_column"]}),
             "to select the phone columns: csv_column",
         ),
+        (
+            "exemptions/upload?source=crm&granted_by=a",
+            "phone,since\n2015550100,2026-01-05\n",
+            "invalid_exemption_rows",
+            json!({"count": 1, "causes": ["basis_missing"]}),
+            "the parameter ground",
+        ),
         ("calls/upload", "to,time\n2015550100,2026-01-05 10:00\n", "time_zone_missing", json!({}), "time_zone="),
     ] {
         let problem = upload(&Fake::upgraded(), path, file).await;
@@ -77,6 +84,23 @@ async fn a_rejected_row_has_rest_advice_only_in_its_error() {
     let has_advice = |field: &str| result["lines"][0][field].to_string().contains("replace=true");
     assert!(has_advice("error") && !has_advice("diagnostic"), "{result}");
     assert_eq!(result["lines"][0]["diagnostic"]["code"], "exemption_expired");
+}
+
+#[tokio::test]
+async fn selecting_the_phone_column_of_a_removal_file_warns_that_its_flags_are_ignored() {
+    let (fake, file) = (Fake::upgraded(), "Kunde,Do Not Call\n2015590001,no\n2015590002,yes\n");
+    let path = "suppression/upload-removals?reason=a&removed_by=a&dry_run=true";
+    let problem = upload(&fake, path, file).await;
+    assert!(problem["detail"].as_str().unwrap().contains("ignores flag and status columns"), "{problem}");
+    let result = upload(&fake, &format!("{path}&csv_column=Kunde"), file).await;
+    assert!(result["notes"].to_string().contains("WARNING: every row is removed"), "{result}");
+}
+
+#[tokio::test]
+async fn an_opt_out_file_with_an_action_column_gets_no_advice_about_lists() {
+    let file = "phone,action\n2015560001,add\n2015560002,delete\n";
+    let problem = upload(&Fake::upgraded(), "suppression/upload?reason=a&added_by=a", file).await;
+    assert_eq!(problem["reason"], "action_column", "{problem}");
 }
 
 #[tokio::test]

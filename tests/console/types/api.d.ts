@@ -805,6 +805,7 @@ declare namespace Api {
     checks: number;
     clear: number;
     complete: boolean;
+    diagnostic?: Diagnostic | null;
     diagnostics?: Array<Diagnostic>;
     erased_checks: number;
     first_violations: Array<Violation>;
@@ -942,9 +943,9 @@ declare namespace Api {
     name: string;
   }
   interface UploadLine {
+    diagnostic?: Diagnostic | null;
     error: string;
     line: number;
-    reason?: string;
   }
   interface Answer {
     call_id?: string | null;

@@ -13,7 +13,9 @@ pub fn print(how: Output, survey: &Survey) -> Result<()> {
     let (numbers, invalid) = (survey.numbers - survey.invalid, survey.invalid);
     if how != Output::Text {
         let columns: Vec<_> = columns.iter().map(|column| json!({ "name": column[0], "meaning": column[1] })).collect();
-        return output::json(&json!({ "columns": columns, "numbers": numbers, "invalid": invalid }));
+        return output::json(
+            &json!({ "columns": columns, "numbers": numbers, "invalid": invalid, "diagnostics": survey.warnings }),
+        );
     }
     if !columns.is_empty() {
         output::table(&["COLUMN", "MEANING"], &columns)?;

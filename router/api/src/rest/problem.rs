@@ -166,7 +166,7 @@ impl Problem {
     }
 
     /// The request lacks a parameter or a field of its body.
-    pub(super) fn missing(field: &str, detail: String) -> Self {
+    pub fn missing(field: &str, detail: impl Into<String>) -> Self {
         Self::new(Code::MalformedRequest, reason!("malformed_request", field), detail)
     }
 

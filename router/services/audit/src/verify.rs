@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::path::Path;
 
-use dnc_diagnostic::{Diagnose, Reason, reason};
+use dnc_diagnostic::{Diagnose, Diagnostic, Reason, reason};
 use dnc_keyring::Keyring;
 use dnc_proof::checkpoint::Checkpoint;
 use dnc_proof::entry::{BlockEntry, CLUSTER, Cause, Entry, Gap, Shelf, Statement};
@@ -58,7 +58,7 @@ struct Verifying<'a> {
     found: v1::AuditVerification,
     gaps: VecDeque<Gap>,
     /// Blocks that are not there, how many and the first of them: the log may say later that they have expired.
-    absent: BTreeMap<Shelf, (u64, String)>,
+    absent: BTreeMap<Shelf, (u64, Diagnostic)>,
     /// By the index of a block, how many of its records are erased, and how many the log says are.
     erased: BTreeMap<u64, (Option<u64>, u64)>,
     owner: String,
@@ -69,7 +69,7 @@ struct Verifying<'a> {
 enum Found {
     /// With so many erased records, if it was opened.
     Intact(Option<u64>),
-    Absent(String),
+    Absent(Diagnostic),
 }
 
 /// Verifies an archive without a cluster.
@@ -274,7 +274,7 @@ impl Verifying<'_> {
         for (blocks, first) in std::mem::take(&mut self.absent).into_values() {
             let more =
                 if blocks > 1 { format!(", as are {} more from the same day", blocks - 1) } else { String::new() };
-            self.fault(reason!("audit_blocks_missing", count = blocks), format!("{first} is missing{more}"));
+            self.fault(first.reason().with("count", &blocks), format!("{first}{more}"));
         }
         let log = Log::at(place, checkpoint).await?;
         for (index, (erased, said)) in std::mem::take(&mut self.erased) {
@@ -389,10 +389,18 @@ impl Verifying<'_> {
 
 /// Holds a block, and its keys if they are verified, against its entry.
 async fn look(archive: &Archive, name: BlockName, said: BlockEntry, keys: Option<Vec<u32>>) -> Result<Found, Error> {
-    let Some(file) = archive.place.read(&name.path()).await? else { return Ok(Found::Absent(name.path())) };
+    let path = name.path();
+    let Some(file) = archive.place.read(&path).await? else {
+        return Ok(Found::Absent(
+            reason!("audit_block_missing", file = path, count = 1).message(format!("{path} is missing")),
+        ));
+    };
     let mut key = None;
     if let Some(generations) = keys {
-        let Some(newest) = generations.last() else { return Ok(Found::Absent(format!("the key of {}", name.path()))) };
+        let Some(newest) = generations.last() else {
+            let missing = reason!("audit_block_key_missing", file = path, count = 1);
+            return Ok(Found::Absent(missing.message(format!("the key of {path} is missing"))));
+        };
         if archive.keys.ring.is_empty() {
             archive.keys.check(&name.key_path(*newest)).await?;
         } else {

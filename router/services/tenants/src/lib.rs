@@ -221,7 +221,7 @@ impl Diagnose for Error {
         match self {
             Self::Invalid(why) => why.reason(),
             Self::Unknown => reason!("tenant_not_found"),
-            Self::Denied(field, _) => reason!("permission_denied", field),
+            Self::Denied(..) => reason!("permission_denied"),
             Self::Loosens(..) => reason!("permission_denied"),
             Self::Shortens => reason!("retention_not_confirmed"),
             Self::Held => reason!("legal_hold"),

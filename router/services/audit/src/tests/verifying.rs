@@ -35,7 +35,7 @@ async fn blocks_that_are_removed_or_exchanged_are_found() {
     let [one, other] = &files(&desk.path("archive/blocks/default"))[..] else { panic!("not two blocks") };
     let aside = desk.path("aside");
     std::fs::rename(one, &aside).expect("moved");
-    assert!(desk.verify(&[]).await.faults[0].ends_with("is missing"));
+    assert_eq!(desk.verify(&[]).await.diagnostics[0].code, "audit_block_missing");
     std::fs::rename(other, one).and_then(|()| std::fs::rename(&aside, other)).expect("exchanged");
     assert_eq!(desk.verify(&[]).await.faults.len(), 2);
 }

@@ -81,10 +81,11 @@ fn archive(status: &v1::AuditStatus, now_ms: u64) -> Option<Finding> {
         "" => return None,
         why => why.to_owned(),
     };
+    let cause = if status.problem.is_empty() { "archive_behind" } else { &status.problem_code };
     let message = format!("audit records are not being {}: {why}", if status.open { "archived" } else { "written" });
     Some(Finding::new(
         Critical,
-        reason!("archive_failing"),
+        reason!("archive_failing", cause),
         message,
         "check the routers' audit settings and their access to the archive: dnc audit status",
     ))

@@ -286,6 +286,9 @@ fn exemptions(
         if since > asked.today {
             return Err(reason!("date_in_future").message("the date is in the future"));
         }
+        if ground.is_empty() {
+            return Err(reason!("basis_missing").message("the date has no basis, such as purchase, inquiry or consent"));
+        }
         let mut whole =
             GrantExemptionRequest { phone_number: number.clone(), ground, since: since.to_string(), ..one.clone() };
         if has_ended {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use anyhow::Result;
 use dnc_core::number::{NumberError, PhoneNumber};
 use dnc_diagnostic::{Diagnose, Diagnostic, Reason, reason};
-use dnc_files::{FileRow, LineError, Options, ReadAs};
+use dnc_files::{FileRow, LineError, ListFileError, Options, ReadAs};
 
 use super::{Fields, NAMED, RejectTable};
 
@@ -79,7 +79,13 @@ pub fn read(
     };
     let tables = dnc_files::rows(name, input, options, &mut each);
     failure.map_or(Ok(()), Err)?;
-    Ok(tables?)
+    match tables {
+        // Its usual advice is for lists, which can have a mapping.
+        Err(ListFileError::ChangeList { file }) => Err(reason!("action_column", file).message(format!(
+            "{file}: a column says to add or delete rows; keep only the rows that you want to apply, and delete that column"
+        )).into()),
+        tables => Ok(tables?),
+    }
 }
 
 /// Reads a whole file before any of it is applied, and passes each invalid line to `reject`. A removal has no `fields`.

@@ -152,7 +152,8 @@ pub async fn import(
     let header = params.header(if form { 0 } else { content_length(request.headers()) });
     let name = params.file_name;
     if !form && name.is_empty() {
-        return Err(Problem::malformed(
+        return Err(Problem::missing(
+            "file_name",
             "file_name is required when the body is a single file, because the name can determine the list's coverage",
         ));
     }
