@@ -373,6 +373,18 @@ async fn what_a_loader_abandoned_is_given_up_by_the_next() {
 }
 
 #[tokio::test]
+async fn a_registry_at_its_limit_discards_only_the_unfinished_versions_that_are_superseded() {
+    let fake = Fake::founded();
+    let registry = fake.known().catalog.registry_named("federal").expect("founded").id;
+    let begin = |load| fake.change(Change::BeginVersion { registry, load, now_ms: dnc_clock::now_ms() });
+    (0..7).for_each(|load| _ = begin(load));
+    run(&fake, header(), &[(FILE, "201,5550100\n")]).await.expect("imported");
+    begin(7);
+    run(&fake, forced(), &[(FILE, "201,5550100\n201,5550101\n")]).await.expect("imported at the limit");
+    assert_eq!(fake.dropped().len(), 7 * SHARDS as usize);
+}
+
+#[tokio::test]
 async fn a_load_of_everything_replaces_everything_and_not_the_other_way_round() {
     let fake = Fake::founded();
     fake.registry("people", dnc_core::registry::RegistryKind::Litigation);

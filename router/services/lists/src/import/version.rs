@@ -7,7 +7,7 @@ use dnc_cluster::{SharedCluster, WriteError, can_answer};
 use dnc_core::catalog::{Change, Decision, Refusal};
 use dnc_core::command::ShardCommand;
 use dnc_core::ids::{RegistryId, ShardId, VersionId};
-use dnc_core::registry::{Content, Coverage, Registry, VersionState};
+use dnc_core::registry::{Content, Coverage, Registry, Version, VersionState};
 use dnc_meta_client::ProposeError;
 use futures::{FutureExt, StreamExt};
 use tokio::time::Instant;
@@ -60,8 +60,17 @@ impl StagingVersion {
         if !can_answer(&cluster.known().catalog) {
             return Err(WriteError::NotPlaced.into());
         }
-        give_up_abandoned(cluster, registry, options).await;
-        let (version, parent, revision) = ask_for_version(cluster, registry.id, load).await?;
+        // An import that is still running would have timed out by now.
+        let age_ms = options.stage_s * 1_000 + GRACE_MS;
+        discard_abandoned(cluster, registry, |version| version.begun_ms.saturating_add(age_ms) < now_ms()).await;
+        let (version, parent, revision) = match ask_for_version(cluster, registry.id, load).await {
+            Err(Error::Refused(Refusal::Full(_))) => {
+                // An import cannot activate a version whose parent is no longer active.
+                discard_abandoned(cluster, registry, |version| version.parent() != registry.active).await;
+                ask_for_version(cluster, registry.id, load).await?
+            }
+            begun => begun?,
+        };
         let mut loading = Self { registry: registry.id, version, ancestry: Vec::new(), parent: None, load };
         // What it is made from may have become active a moment ago, and this router must know it to go on.
         let heard = cluster.wait_for(HEAR, |c| c.revision >= revision).await;
@@ -207,24 +216,19 @@ async fn ask_for_version(
     Err(Error::NoDecision)
 }
 
-/// Gives up versions whose loader must be gone: a registry can only have a few in the making. A loader gives up
-/// by itself what it could not complete within `stage_s`.
-async fn give_up_abandoned(cluster: &SharedCluster, registry: &Registry, options: &ImportOptions) {
-    let age_ms = options.stage_s * 1_000 + GRACE_MS;
-    let abandoned = registry
-        .versions
-        .values()
-        .filter(|version| version.state == VersionState::Staging && version.begun_ms.saturating_add(age_ms) < now_ms());
-    for version in abandoned {
-        info!(registry = %registry.id, version = %version.id, "discarding abandoned version");
-        let abandoned = StagingVersion {
-            registry: registry.id,
-            version: version.id,
-            ancestry: Vec::new(),
-            parent: None,
-            load: version.load,
-        };
-        abandoned.give_up(cluster).await;
+/// Discards the unfinished versions that are abandoned, because a registry can have only a few.
+async fn discard_abandoned(cluster: &SharedCluster, registry: &Registry, is_abandoned: impl Fn(&Version) -> bool) {
+    for version in registry.versions.values() {
+        if version.state != VersionState::Staging || !is_abandoned(version) {
+            continue;
+        }
+        let (registry, version) = (registry.id, version.id);
+        info!(%registry, %version, "discarding abandoned version");
+        match cluster.propose(&Change::Discard { registry, version }, PROPOSE).await {
+            Ok(Decision::Done { .. }) => drop_everywhere(cluster, registry, version).await,
+            // This router's catalog may be stale, and the version in use.
+            outcome => warn!(%version, ?outcome, "failed to discard version"),
+        }
     }
 }
 
