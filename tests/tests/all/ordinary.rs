@@ -16,13 +16,19 @@ async fn whatever_people_do_clear_has_proof() -> Result<()> {
     clear_has_proof(1, ACTS).await
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "takes long: make nightly"]
-async fn whatever_people_do_all_night_clear_has_proof() -> Result<()> {
-    for seed in 2..6 {
-        clear_has_proof(seed, MANY_ACTS).await?;
-    }
-    Ok(())
+/// One test for each seed, so that they run side by side and a timeout names its seed.
+macro_rules! nightly {
+    ($($name:ident: $seed:literal),*) => {$(
+        #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+        #[ignore = "takes long: make nightly"]
+        async fn $name() -> anyhow::Result<()> {
+            super::clear_has_proof($seed, super::MANY_ACTS).await
+        }
+    )*};
+}
+
+mod whatever_people_do_all_night_clear_has_proof {
+    nightly!(seed_2: 2, seed_3: 3, seed_4: 4, seed_5: 5);
 }
 
 async fn clear_has_proof(seed: u64, acts: usize) -> Result<()> {
