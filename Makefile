@@ -64,6 +64,10 @@ run_tests = if cargo nextest --version >/dev/null 2>&1; then set -x; cargo nexte
 last_release = $(shell awk -F'"' '/^commit/ { commit = $$2 } /^rolling = $(1)/ { last = commit } END { print last }' tests/released/releases.toml)
 
 test check test-cluster test-upgrade test-upgrade-offline: export DNC_TESTS_BINARY = $(TESTED)
+ifdef ALL
+test: export DNC_TESTS_SIM = $(abspath $(SIM))
+test: tools
+endif
 test: $(BUILD_TESTED) ## run the tests. ALL=1 adds the slow ones, except the upgrade tests
 	@tools/setup.sh --tests
 	@$(call run_tests,--no-fail-fast $(if $(ALL),--run-ignored all -E 'not test(write_this_release_down) and not test(/^upgrade::/)'),--no-fail-fast $(if $(ALL),-- --include-ignored --skip write_this_release_down --skip upgrade::rolling --skip upgrade::offline))

@@ -4,7 +4,6 @@ use std::process::Command;
 use std::sync::Arc;
 
 use dnc_consensus::Workbench;
-use dnc_sim::plan::Plant;
 use dnc_sim::run::{Options, Outcome, one};
 
 /// Seeds within which a planted bug must be found.
@@ -16,10 +15,13 @@ fn workbench() -> (tempfile::TempDir, Arc<Workbench>) {
     (folder, workbench)
 }
 
-fn found(plant: Plant) -> Option<Outcome> {
-    let (_folder, workbench) = workbench();
-    let options = Options { plant: Some(plant), keep: 20, aloud: false };
-    (1..=SEEDS).map(|seed| one(seed, options, &workbench)).find(|outcome| !outcome.is_well())
+/// Asserts that some seed finds a planted bug. Dozens of seeds need the optimized simulator, which `DNC_TESTS_SIM` names.
+fn assert_found(bug: &str) {
+    let program = std::env::var_os("DNC_TESTS_SIM").unwrap_or_else(|| env!("CARGO_BIN_EXE_dnc-sim").into());
+    let output =
+        Command::new(program).args(["run", "--seeds", &SEEDS.to_string(), "--plant", bug]).output().expect("run");
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.code() == Some(1) && text.contains("violation: "), "{bug}: {output:?}");
 }
 
 /// What the program says of a seed in a process of its own.
@@ -55,19 +57,19 @@ fn the_same_seed_gives_the_same_trace_in_another_process() {
 
 #[test]
 fn an_answer_of_one_replica_is_found_to_be_too_little() {
-    assert!(found(Plant::AnswerFromOneReplica).is_some());
+    assert_found("answer-from-one-replica");
 }
 
 #[test]
 #[ignore = "dozens of seeds: make nightly"]
 fn an_acknowledgement_before_the_sync_is_found() {
-    assert!(found(Plant::AckBeforeSync).is_some());
+    assert_found("ack-before-sync");
 }
 
 #[test]
 #[ignore = "dozens of seeds: make nightly"]
 fn a_lease_that_does_not_hold_is_found() {
-    for plant in [Plant::LeaseNeverEnds, Plant::LeaseAcrossHandover, Plant::VotesTooSoon] {
-        assert!(found(plant).is_some(), "{plant:?}");
+    for bug in ["lease-never-ends", "lease-across-handover", "votes-too-soon"] {
+        assert_found(bug);
     }
 }
