@@ -335,6 +335,8 @@ async fn each_call_of_a_random_year_has_the_conclusion_of_the_model_in_every_per
         let audit = Some(Policy { hold: Some("demand letter".into()), ..Policy::default() });
         year.change(Change::PatchTenant(SettingsPatch { audit, ..SettingsPatch::new(DEFAULT_TENANT_ID, None) }.into()));
         year.change(Change::RetireRegistry { registry: year.registry("litigators") });
+        // A reader waits only a few seconds for the archive, and then reports an omission.
+        year.desk.archive().await;
 
         let short =
             (0..6).map(|_| (year.random.random_range(start..year.now), year.random.random_range(0..20) * DAY_MS));
