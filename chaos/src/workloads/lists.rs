@@ -74,8 +74,8 @@ impl Lists {
     /// Begins to load the next version; comes back once it is being staged.
     pub async fn load(&mut self) -> Result<()> {
         ensure!(self.loading.is_none(), "a version is being loaded");
+        ensure!(self.at + 1 < VERSIONS, "all {VERSIONS} list versions are used; run for fewer minutes");
         self.at += 1;
-        ensure!(self.at < VERSIONS, "there are no more versions");
         self.states.begin(self.at);
         let files = files(&self.states, self.at);
         let (routers, states, at) = (self.routers.clone(), Arc::clone(&self.states), self.at);
