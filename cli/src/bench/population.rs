@@ -171,7 +171,7 @@ mod tests {
         for numbers in [1, 791, 792, 100_001] {
             let population = Population::new(7, vec![201, 305], numbers).unwrap();
             let listed: Vec<u64> = (0..2).flat_map(|place| population.listed_in(place)).collect();
-            assert!(listed.is_sorted());
+            assert!(listed.is_sorted_by(|a, b| a < b));
             assert_eq!(listed.len() as u64, numbers);
         }
     }
@@ -181,7 +181,7 @@ mod tests {
         for numbers in [5, 50_000, 1_584 * 9_999] {
             let population = Population::new(7, vec![201, 305], numbers).unwrap();
             let listed: Vec<u64> = (0..2).flat_map(|place| population.listed_in(place)).collect();
-            assert!(listed.is_sorted());
+            assert!(listed.is_sorted_by(|a, b| a < b));
             let mut random = Random::new(1);
             for _ in 0..1_000 {
                 let hit = population.hit(&mut random);
