@@ -1,12 +1,12 @@
-/* Stands between a process and its disk and clock; loaded before all other libraries.
+/* An LD_PRELOAD library that injects disk and clock faults into a process.
  *
- * - fsync and fdatasync write down how long the file was, once they have succeeded, so that a power
- *   cut can be played by cutting files back. They can be told to stall or to fail.
- * - A write that finds the disk full is counted. Where the disk is small no room is taken ahead, which would put
- *   off for long that a full disk is met with.
- * - The clock on the wall can be told to be wrong. The monotonic clocks are left alone.
+ * - After a successful fsync or fdatasync, it logs the file's length, so that the harness can simulate a power failure
+ *   by truncating files. It can also stall or fail these calls.
+ * - It counts writes that fail with ENOSPC. On a small disk it disables preallocation, because reserved space would
+ *   delay those failures for a long time.
+ * - It can offset the wall clock. Monotonic clocks are not affected.
  *
- * What it is told lies in a small file that is mapped into memory: see `control.rs`. */
+ * The harness controls the faults through a small memory-mapped file: see `control.rs`. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
@@ -23,37 +23,37 @@
 #include <unistd.h>
 
 struct control {
-    volatile int64_t stall; /* 1: fsync does not come back; more: counted down to 1 by those that do */
-    volatile int64_t fail;  /* not 0: fsync fails with this error number */
-    volatile int64_t clock_s; /* how much the clock on the wall is ahead, seconds */
-    volatile int64_t harmed; /* how many calls were harmed; written here, read outside */
+    volatile int64_t stall; /* 1: syncs block until this is 0. Above 1: each sync decrements it and proceeds. */
+    volatile int64_t sync_errno; /* If nonzero, syncs fail with this errno. */
+    volatile int64_t clock_offset_s; /* Seconds added to the wall clock. */
+    volatile int64_t fault_count; /* Calls affected by a fault. Written here and read by the harness. */
 };
 
-static struct control nothing;
-static struct control *control = &nothing;
-static int record = -1;
+static struct control no_faults;
+static struct control *control = &no_faults;
+static int sync_log_fd = -1;
 static int (*real_fsync)(int);
 static int (*real_fdatasync)(int);
 static ssize_t (*real_write)(int, const void *, size_t);
 static ssize_t (*real_pwrite)(int, const void *, size_t, off_t);
 static int (*real_fallocate)(int, int, off_t, off_t);
-static int none_ahead;
+static int disable_fallocate;
 static int (*real_clock_gettime)(clockid_t, struct timespec *);
 static int (*real_cond_timedwait)(pthread_cond_t *, pthread_mutex_t *, const struct timespec *);
 
-static void *next(const char *name) { return dlsym(RTLD_NEXT, name); }
+static void *next_symbol(const char *name) { return dlsym(RTLD_NEXT, name); }
 
-static __attribute__((constructor)) void begin(void) {
-    real_fsync = next("fsync");
-    real_fdatasync = next("fdatasync");
-    real_write = next("write");
-    real_pwrite = next("pwrite");
-    real_fallocate = next("fallocate");
-    none_ahead = getenv("CHAOS_SMALL_DISK") != NULL;
-    real_clock_gettime = next("clock_gettime");
-    /* Conditions have two versions on some machines; the old one has another layout. */
+static __attribute__((constructor)) void init_shim(void) {
+    real_fsync = next_symbol("fsync");
+    real_fdatasync = next_symbol("fdatasync");
+    real_write = next_symbol("write");
+    real_pwrite = next_symbol("pwrite");
+    real_fallocate = next_symbol("fallocate");
+    disable_fallocate = getenv("CHAOS_SMALL_DISK") != NULL;
+    real_clock_gettime = next_symbol("clock_gettime");
+    /* Some platforms have two versions of this symbol, and the old one uses a different pthread_cond_t layout. */
     real_cond_timedwait = dlvsym(RTLD_NEXT, "pthread_cond_timedwait", "GLIBC_2.3.2");
-    if (!real_cond_timedwait) real_cond_timedwait = next("pthread_cond_timedwait");
+    if (!real_cond_timedwait) real_cond_timedwait = next_symbol("pthread_cond_timedwait");
     const char *path = getenv("CHAOS_CONTROL");
     int fd = path ? open(path, O_RDWR | O_CLOEXEC) : -1;
     if (fd >= 0) {
@@ -62,95 +62,96 @@ static __attribute__((constructor)) void begin(void) {
         close(fd);
     }
     path = getenv("CHAOS_SYNCED");
-    if (path) record = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
+    if (path) sync_log_fd = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
 }
 
-static int sync_with(int (*real)(int), int fd) {
-    /* What is written while the call is under way may be missing: the length counts that it had before. */
+static int intercept_sync(int (*real_sync)(int), int fd) {
+    /* Read the length first, because data written during the sync may not be durable. */
     struct statx before;
-    int known = statx(fd, "", AT_EMPTY_PATH, STATX_INO | STATX_SIZE | STATX_BTIME, &before) == 0;
+    int has_stat = statx(fd, "", AT_EMPTY_PATH, STATX_INO | STATX_SIZE | STATX_BTIME, &before) == 0;
     int64_t stall = control->stall;
     while (stall > 1 && !__atomic_compare_exchange_n(&control->stall, &stall, stall - 1, 0, __ATOMIC_RELAXED, __ATOMIC_RELAXED)) {}
     if (stall == 1) {
-        __atomic_add_fetch(&control->harmed, 1, __ATOMIC_RELAXED);
+        __atomic_add_fetch(&control->fault_count, 1, __ATOMIC_RELAXED);
         while (control->stall) usleep(5000);
     }
-    if (control->fail) {
-        __atomic_add_fetch(&control->harmed, 1, __ATOMIC_RELAXED);
-        errno = (int)control->fail;
+    if (control->sync_errno) {
+        __atomic_add_fetch(&control->fault_count, 1, __ATOMIC_RELAXED);
+        errno = (int)control->sync_errno;
         return -1;
     }
-    int done = real(fd);
-    if (done == 0 && known && record >= 0 && S_ISREG(before.stx_mode)) {
+    int result = real_sync(fd);
+    if (result == 0 && has_stat && sync_log_fd >= 0 && S_ISREG(before.stx_mode)) {
         char line[128];
         int length = snprintf(line, sizeof line, "%llu %lld %u %llu\n", (unsigned long long)before.stx_ino,
                               (long long)before.stx_btime.tv_sec, before.stx_btime.tv_nsec,
                               (unsigned long long)before.stx_size);
-        /* One write: lines of several threads do not mix. A sync that is not written down is one that was not done. */
-        if (write(record, line, (size_t)length) != length) {
+        /* A single write keeps lines from different threads from interleaving. A sync that cannot be logged must fail,
+         * because a simulated power failure would discard its data. */
+        if (write(sync_log_fd, line, (size_t)length) != length) {
             errno = EIO;
             return -1;
         }
     }
-    return done;
+    return result;
 }
 
-int fsync(int fd) { return sync_with(real_fsync, fd); }
-int fdatasync(int fd) { return sync_with(real_fdatasync, fd); }
+int fsync(int fd) { return intercept_sync(real_fsync, fd); }
+int fdatasync(int fd) { return intercept_sync(real_fdatasync, fd); }
 
-static ssize_t counted(ssize_t done) {
-    if (done < 0 && errno == ENOSPC) __atomic_add_fetch(&control->harmed, 1, __ATOMIC_RELAXED);
-    return done;
+static ssize_t count_enospc(ssize_t result) {
+    if (result < 0 && errno == ENOSPC) __atomic_add_fetch(&control->fault_count, 1, __ATOMIC_RELAXED);
+    return result;
 }
 
-ssize_t write(int fd, const void *from, size_t length) {
-    if (!real_write) real_write = next("write");
-    return counted(real_write(fd, from, length));
+ssize_t write(int fd, const void *buffer, size_t length) {
+    if (!real_write) real_write = next_symbol("write");
+    return count_enospc(real_write(fd, buffer, length));
 }
 
-ssize_t pwrite(int fd, const void *from, size_t length, off_t at) {
-    if (!real_pwrite) real_pwrite = next("pwrite");
-    return counted(real_pwrite(fd, from, length, at));
+ssize_t pwrite(int fd, const void *buffer, size_t length, off_t offset) {
+    if (!real_pwrite) real_pwrite = next_symbol("pwrite");
+    return count_enospc(real_pwrite(fd, buffer, length, offset));
 }
 
-int fallocate(int fd, int mode, off_t at, off_t length) {
-    if (none_ahead) {
+int fallocate(int fd, int mode, off_t offset, off_t length) {
+    if (disable_fallocate) {
         errno = EOPNOTSUPP;
         return -1;
     }
-    return real_fallocate(fd, mode, at, length);
+    return real_fallocate(fd, mode, offset, length);
 }
 
 int clock_gettime(clockid_t clock, struct timespec *now) {
-    if (!real_clock_gettime) real_clock_gettime = next("clock_gettime");
-    int done = real_clock_gettime(clock, now);
-    if (done == 0 && (clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE) && control->clock_s) {
-        now->tv_sec += control->clock_s;
-        __atomic_add_fetch(&control->harmed, 1, __ATOMIC_RELAXED);
+    if (!real_clock_gettime) real_clock_gettime = next_symbol("clock_gettime");
+    int result = real_clock_gettime(clock, now);
+    if (result == 0 && (clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE) && control->clock_offset_s) {
+        now->tv_sec += control->clock_offset_s;
+        __atomic_add_fetch(&control->fault_count, 1, __ATOMIC_RELAXED);
     }
-    return done;
+    return result;
 }
 
 int gettimeofday(struct timeval *restrict now, void *restrict zone) {
     (void)zone;
-    struct timespec exact;
-    int done = clock_gettime(CLOCK_REALTIME, &exact);
-    now->tv_sec = exact.tv_sec;
-    now->tv_usec = exact.tv_nsec / 1000;
-    return done;
+    struct timespec now_ts;
+    int result = clock_gettime(CLOCK_REALTIME, &now_ts);
+    now->tv_sec = now_ts.tv_sec;
+    now->tv_usec = now_ts.tv_nsec / 1000;
+    return result;
 }
 
-time_t time(time_t *into) {
-    struct timespec exact;
-    clock_gettime(CLOCK_REALTIME, &exact);
-    if (into) *into = exact.tv_sec;
-    return exact.tv_sec;
+time_t time(time_t *out) {
+    struct timespec now_ts;
+    clock_gettime(CLOCK_REALTIME, &now_ts);
+    if (out) *out = now_ts.tv_sec;
+    return now_ts.tv_sec;
 }
 
-/* Whoever waits until a time on the wall means that of the clock as it sees it. */
+/* The caller computed its deadline from the offset wall clock, so convert it back to real time. */
 int pthread_cond_timedwait(pthread_cond_t *restrict condition, pthread_mutex_t *restrict mutex,
-                           const struct timespec *restrict until) {
-    struct timespec shifted = *until;
-    shifted.tv_sec -= control->clock_s;
-    return real_cond_timedwait(condition, mutex, &shifted);
+                           const struct timespec *restrict deadline) {
+    struct timespec real_deadline = *deadline;
+    real_deadline.tv_sec -= control->clock_offset_s;
+    return real_cond_timedwait(condition, mutex, &real_deadline);
 }
